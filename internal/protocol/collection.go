@@ -18,6 +18,10 @@ import (
 //
 // Requests that keep locks while they wait could deadlock. This file decides which of them may collect, which lock
 // comes next, and which partial holds must end. The controller applies it in each reconcile of one of the locks.
+//
+// A pause can hold a lock for days, so a request for that lock keeps no lock meanwhile, and queues only for a paused one.
+// There it delays no one, and keeps its position for the resume. A pause that is still waiting is not enough: each Job of a
+// queue can pause and resume its own lock, and the request would never collect its locks beside such Jobs.
 
 const (
 	// maxCollectionDelay is how long a request without a timeout lets others pass.
@@ -91,18 +95,22 @@ func (r Request) Queued() Request {
 
 // NextToCollect returns the index of the lock that the request should queue for, or -1 if it waits for none. It
 // stays in a queue that it has joined. Otherwise it picks the lock that has been held longest, so as to keep none
-// idle. Once it has had to give up a hold, it follows the collection order, which guarantees progress.
+// idle. Once it has had to give up a hold, it follows the collection order, which guarantees progress. While a pause holds
+// one of the locks, only such locks count.
 func (m MultiLockFacts) NextToCollect() int {
 	r := m.Request(v1alpha1.DistLockSpec{})
+	isPaused := m.isPaused()
+	mayQueueFor := func(s State) bool { return !isPaused || s.isHeldByPause() }
 	for i, s := range m.Locks {
-		if slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == r.Owner }) {
+		isQueued := slices.ContainsFunc(s.Status.Queue, func(w v1alpha1.Waiter) bool { return w.Owner == r.Owner })
+		if isQueued && mayQueueFor(s) {
 			return i
 		}
 	}
 	next := -1
 	for _, i := range m.collectionOrder() {
 		switch s := m.Locks[i]; {
-		case !m.waitsFor(s):
+		case !m.waitsFor(s), !mayQueueFor(s):
 		case next < 0:
 			next = i
 		case r.RevokedToken != 0, s.Spec.Permits() != nil:
@@ -113,6 +121,11 @@ func (m MultiLockFacts) NextToCollect() int {
 	}
 	return next
 }
+
+// isPaused reports whether a pause holds one of the request's locks.
+func (m MultiLockFacts) isPaused() bool { return slices.ContainsFunc(m.Locks, State.isHeldByPause) }
+
+func (s State) isHeldByPause() bool { return s.HoldingPause() != "" }
 
 // heldSince returns when the first holder acquired the lock, or the zero time if there is none.
 func (s State) heldSince() time.Time {
@@ -149,10 +162,11 @@ func (m MultiLockFacts) waitsFor(s State) bool {
 // those that come before the first one that it waits for, in the collection order. So it doesn't deadlock with a
 // program that acquires the locks one by one in that order, and it doesn't use up a semaphore meanwhile.
 //
-// It also gives way to a pause, or it could start its work on the paused lock at any time.
+// It also gives way to a waiting pause, or it could start its work on the paused lock at any time. Once a pause holds one of
+// its locks, it keeps none.
 func (m MultiLockFacts) mustGiveUp() []int {
 	order := m.collectionOrder()
-	if !m.Collects {
+	if !m.Collects || m.isPaused() {
 		return order
 	}
 	first := slices.IndexFunc(order, func(i int) bool { return m.waitsFor(m.Locks[i]) || m.Locks[i].hasQueuedPause() })

@@ -15,11 +15,12 @@ import (
 // monitorProgress fails the simulation if a lock stalls for longer than any injected pause or outage.
 func (w *world) monitorProgress() {
 	const limit = 4 * time.Minute
-	for _, findStall := range []func() string{w.missingCollection, w.unusedHubGrant, w.decidedHolder, w.readyHolder} {
+	for _, findStall := range []func() string{w.missingCollection, w.unusedHubGrant, w.decidedHolder, w.readyHolder, w.collectionDuringPause} {
 		w.monitor(findStall, 10*time.Second, limit)
 	}
 	if w.strictOrder { // other events usually end this stall within seconds
 		w.monitor(w.idleMultiLock, time.Second, 2*time.Second)
+		w.monitor(w.collectionDuringPause, time.Second, 5*time.Second)
 	}
 }
 
@@ -70,13 +71,54 @@ func (w *world) missingCollection() (stall string) {
 }
 
 func (c *cluster) holdsOrQueues(r *request) bool {
-	matches := func(ref *v1alpha1.ObjectRef) bool { return ref != nil && strings.HasPrefix(ref.Name+"-", r.name+"-") }
 	return slices.ContainsFunc(protocol.LockNames(r.locks), func(name string) bool {
 		l := c.lock(name)
 		return l != nil && (int(l.Status.Waiting) > len(l.Status.Queue) ||
-			slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return matches(h.Ref) }) ||
-			slices.ContainsFunc(l.Status.Queue, func(w v1alpha1.Waiter) bool { return matches(w.Ref) }))
+			slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return r.isBehind(h.Ref) }) ||
+			slices.ContainsFunc(l.Status.Queue, func(w v1alpha1.Waiter) bool { return r.isBehind(w.Ref) }))
 	})
+}
+
+// isBehind reports whether a reference is to the request's Job, or to one of its claims.
+func (r *request) isBehind(ref *v1alpha1.ObjectRef) bool {
+	return ref != nil && strings.HasPrefix(ref.Name+"-", r.name+"-")
+}
+
+// collectionDuringPause reports a multi-lock request that keeps a lock, or queues for one that is not paused, while a pause holds
+// another of its locks.
+func (w *world) collectionDuringPause() string {
+	for _, r := range w.requests {
+		if !r.awaitsPausedLocks() {
+			continue
+		}
+		for _, name := range protocol.LockNames(r.locks) {
+			l := r.cluster.lock(name)
+			if l != nil && !isHeldByPause(l) && (r.hasPartialHold(l) || r.isQueuedFor(l)) {
+				return r.name + " collects " + name + " while a pause holds another of its locks"
+			}
+		}
+	}
+	return ""
+}
+
+// awaitsPausedLocks reports whether a multi-lock request is waiting while a pause holds one of its locks.
+func (r *request) awaitsPausedLocks() bool {
+	waiting := !r.started() && !r.ended() && !r.deleted && !r.isMarked
+	isPaused := func(name string) bool { return isHeldByPause(r.cluster.lock(name)) }
+	return waiting && protocol.IsMultiLock(r.locks) && slices.ContainsFunc(protocol.LockNames(r.locks), isPaused)
+}
+
+// isHeldByPause is false for a nil lock.
+func isHeldByPause(l *v1alpha1.DistLock) bool {
+	return l != nil && slices.ContainsFunc(l.Status.Holders, protocol.IsPauseHold)
+}
+
+func (r *request) hasPartialHold(l *v1alpha1.DistLock) bool {
+	return slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return r.isBehind(h.Ref) && h.RevokeTime == nil })
+}
+
+func (r *request) isQueuedFor(l *v1alpha1.DistLock) bool {
+	return slices.ContainsFunc(l.Status.Queue, func(w v1alpha1.Waiter) bool { return r.isBehind(w.Ref) })
 }
 
 // unusedHubGrant reports a grant that a partitioned member has never acknowledged.
