@@ -56,6 +56,55 @@ func PausesBlocking(r protocol.Request, pauses []*v1alpha1.LockClaim) []*v1alpha
 	return slices.DeleteFunc(slices.Clone(pauses), func(c *v1alpha1.LockClaim) bool { return c.Name == r.DuringPause })
 }
 
+// awaitsPause reports whether a request names a pause that is still waiting for the lock.
+func (s Situation) awaitsPause(r protocol.Request) bool {
+	return r.DuringPause != "" && s.State.StoredPauseOrder().MovesAhead(r) && !s.State.PassesPause(r)
+}
+
+// WithPauseNote continues the cause of a wait with why the pause that the Job names does not let it start yet, if there is
+// such a reason.
+func (s Situation) WithPauseNote(text string, r protocol.Request) string {
+	if note := s.pauseObstacle(r); note != "" {
+		return text + "; " + note
+	}
+	return text
+}
+
+// pauseObstacle says why the pause that a Job names does not let it start. It returns "" if the Job names none, or if that
+// pause holds the lock and is the only one.
+func (s Situation) pauseObstacle(r protocol.Request) string {
+	if r.DuringPause == "" {
+		return ""
+	}
+	named := protocol.PauseID(s.Name, r.DuringPause)
+	exists := s.State.StoredPauseOrder().MovesAhead(r)
+	switch blocking := s.blockingPauseID(r); {
+	case blocking != "" && exists:
+		return fmt.Sprintf("the pause %s blocks the Job, which names only the pause %s", blocking, named)
+	case blocking != "":
+		return fmt.Sprintf("the pause %s blocks the Job, and the pause %s that the Job names does not exist", blocking, named)
+	case !exists:
+		return fmt.Sprintf("the pause %s that the Job names does not exist", named)
+	case s.awaitsPause(r):
+		return fmt.Sprintf("the Job can start once the pause %s holds the lock", named)
+	}
+	return ""
+}
+
+// blockingPauseID returns the ID of a pause that a request does not name, or "". That is the pause of PausesText, if the claims
+// were read.
+func (s Situation) blockingPauseID(r protocol.Request) string {
+	if blocking := PausesBlocking(r, s.Pauses); len(blocking) > 0 {
+		return protocol.PauseID(s.Name, LastToEndFirst(blocking)[0].Name)
+	}
+	for _, name := range s.State.StoredPauseOrder().Pauses {
+		if name != r.DuringPause {
+			return protocol.PauseID(s.Name, name)
+		}
+	}
+	return ""
+}
+
 // OtherPauses returns a positive count, such as "2 other pauses".
 func OtherPauses(count int) string {
 	if count == 1 {

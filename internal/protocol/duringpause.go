@@ -2,7 +2,7 @@ package protocol
 
 // A Job can name one pause in v1alpha1.DuringPauseAnnotation. While that pause holds the lock, the Job "passes" it: it is
 // granted the lock as if neither the pause nor the waiters that the pause blocks were there. This is the only exception to
-// the rules of exclusion and order.
+// the rule of exclusion. pauseorder.go moves the Job ahead of those waiters.
 //
 // The pause keeps its Exclusive hold, so every writer still keeps the other waiters out, even one that does not know this
 // rule. That hold is always the last, and has a lower token than those of the Jobs. Only the controller grants such a Job,
@@ -61,6 +61,14 @@ func (s State) WithoutPause() State {
 	return next
 }
 
+// SeenBy returns the state without the hold of the pause that a request passes. Never store the result.
+func (s State) SeenBy(r Request) State {
+	if s.PassesPause(r) {
+		return s.WithoutPause()
+	}
+	return s
+}
+
 // DisplayedHolds returns the holds for a summary, in which a pause counts as a holder only while no Job is running during it.
 // The result shares its array with the status.
 func DisplayedHolds(status v1alpha1.DistLockStatus) []v1alpha1.Hold {
@@ -70,13 +78,6 @@ func DisplayedHolds(status v1alpha1.DistLockStatus) []v1alpha1.Hold {
 		return holds[:len(holds)-1]
 	}
 	return holds
-}
-
-// mayPass reports whether a request is served before the waiters, because it passes the pause. It never overtakes another
-// pause, pods that are running without a hold, or an earlier Job that names the same pause.
-func (g *grantResult) mayPass(r Request) bool {
-	goesFirst := func(w Request) bool { return w.isPause() || w.Running || w.DuringPause == r.DuringPause }
-	return g.state.PassesPause(r) && !slices.ContainsFunc(g.waiting, goesFirst)
 }
 
 // grantDuringPause is Grant for a request that passes the pause. The pause loses its slots, and does not get them back.

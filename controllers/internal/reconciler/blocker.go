@@ -101,7 +101,7 @@ func (t *blockerTracker) diagnose(ctx context.Context, d *decision) diagnosis.Bl
 	now, _ := t.server.Now() // the times of claims, Jobs and pods are on the control plane's clocks
 	withPods := t.pods.Jobs(d.Key)
 	holds := d.Stored.Status.Holders
-	if len(e.Waiting) > 0 && d.view().PassesPause(e.Waiting[0]) {
+	if len(e.Waiting) > 0 && d.storedState().PassesPause(e.Waiting[0]) {
 		holds = protocol.DisplayedHolds(d.Stored.Status)
 	}
 	for _, h := range holds {

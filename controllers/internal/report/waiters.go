@@ -52,7 +52,7 @@ func (r *Reporter) waitingNote(v View, w protocol.Request, job *batchv1.Job, wai
 		return fmt.Sprintf("Waiting until DistLocks %s are free at the same time; %s: %s", request.LockOf(job), v.Key.Name, wait.Text)
 	}
 	note := fmt.Sprintf("Waiting for DistLock %s: %s", request.LockOf(job), wait.Text)
-	if w.Deferred != "" || v.IsCrossNamespace(w) || v.PassesPause(w) {
+	if w.Deferred != "" || v.IsCrossNamespace(w) {
 		return note
 	}
 	if position, total := r.positionOf(v.Lock, w); position > 0 {
@@ -93,7 +93,8 @@ func (r *Reporter) reportCooldown(v View, e protocol.Effects) {
 }
 
 // positionOf returns a request's queue position and the number of waiters. The stored queue takes
-// precedence over the watch, which may not show an inherited position yet.
+// precedence over the watch, which may not show an inherited position yet. The position is zero if it is
+// unknown, as for a Job beyond the stored queue that a pause moves ahead.
 func (r *Reporter) positionOf(lock *v1alpha1.DistLock, w protocol.Request) (position, total int) {
 	key := client.ObjectKeyFromObject(lock)
 	position, total = r.Index.Position(key, w.Ref.UID)
@@ -106,7 +107,9 @@ func (r *Reporter) positionOf(lock *v1alpha1.DistLock, w protocol.Request) (posi
 			}
 		}
 	}
-	if stored, _ := protocol.DisplayedPosition(lock.Status, w.Owner); position > 0 && stored > 0 {
+	stored, _ := protocol.DisplayedPosition(lock.Status, w.Owner)
+	movesAhead := protocol.State{Status: lock.Status}.StoredPauseOrder().MovesAhead(w)
+	if position > 0 && (stored > 0 || movesAhead) {
 		position = stored
 	}
 	return position, max(total, position)

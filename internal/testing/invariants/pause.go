@@ -54,3 +54,17 @@ func (w *checker) mayOvertake(l *v1alpha1.DistLock, h v1alpha1.Hold, waiter *v1a
 	_, known := w.jobs[waiter.UID]
 	return !known || !w.passesPause(l, v1alpha1.Hold{Ref: waiter})
 }
+
+// namesEndedPause reports whether a waiter is a Job whose pause has ended between two versions of a lock. It then returns to its
+// own position.
+func (w *checker) namesEndedPause(l, before *v1alpha1.DistLock, waiter *v1alpha1.ObjectRef) bool {
+	j, known := w.jobs[waiter.UID]
+	return known && hasPause(before, namedPause(l, j.Job)) && !hasPause(l, namedPause(l, j.Job))
+}
+
+// hasPause reports whether the pause whose claim has this name holds a lock, or is in its stored queue.
+func hasPause(l *v1alpha1.DistLock, name string) bool {
+	isNamed := func(ref *v1alpha1.ObjectRef) bool { return isPause(ref) && ref.Name == name }
+	holds := slices.ContainsFunc(l.Status.Holders, func(h v1alpha1.Hold) bool { return isNamed(h.Ref) })
+	return holds || slices.ContainsFunc(l.Status.Queue, func(w v1alpha1.Waiter) bool { return isNamed(w.Ref) })
+}

@@ -113,7 +113,7 @@ func requestsOn(u *diagnosis.Usage, now time.Time) (all []Request) {
 		queue, unqueued := u.Queue()
 		for i, w := range queue {
 			add(w.Owner, w.Ref, w.Arrival(), func() string {
-				return fmt.Sprintf("is waiting at position %d of %d; the lock is %s%s", i+1, len(queue), State(u), stalled)
+				return fmt.Sprintf("is waiting at position %d of %d; %s%s", i+1, len(queue), causeOfWait(u, w), stalled)
 			})
 		}
 		for _, w := range unqueued {
@@ -137,6 +137,18 @@ func requestsOn(u *diagnosis.Usage, now time.Time) (all []Request) {
 		}
 	}
 	return all
+}
+
+// causeOfWait says why a waiter does not have the lock. The lock's state says so, except to a Job that names a pause.
+func causeOfWait(u *diagnosis.Usage, w diagnosis.Waiter) string {
+	if w.DuringPause == "" {
+		return "the lock is " + State(u)
+	}
+	text := u.PlaceOf(u.JobOf(v1alpha1.Hold{Ref: w.Ref})).Text
+	if predicate, found := strings.CutPrefix(text, "it "); found {
+		return "the lock " + predicate
+	}
+	return text
 }
 
 // unqueuedJobStatus describes a Job that neither holds its lock nor is queued.
