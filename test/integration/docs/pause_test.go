@@ -19,3 +19,17 @@ func TestPause_SparesLeader(t *testing.T) {
 	shell(t, ns, withPlugin(t, samples(t, commands)[0].command))
 	shell(t, ns, withPlugin(t, "kubectl distlock run worker --no-wait -- true"))
 }
+
+// The runbook's commands show a pause's reason and end the pause, so that the waiter gets the lock.
+func TestPause_EndWithoutPlugin(t *testing.T) {
+	t.Parallel()
+	testEnv.RunController(t)
+	ns := namespace(t, lock)
+	shell(t, ns, withPlugin(t, "kubectl distlock pause ledger --id stuck --reason 'a statement is running'"))
+	apply(t, ns, claim)
+	out := shell(t, ns, env.Commands(t, "docs/operations/stuck-lock.md", "resume"))
+	if !strings.Contains(out, "distlock-pause-ledger.stuck   a statement is running") {
+		t.Errorf("the commands print:\n%s", out)
+	}
+	awaitOutput(t, ns, `kubectl get distlock ledger -o jsonpath='{.status.holders[*].ref.name}'`, "migration")
+}
