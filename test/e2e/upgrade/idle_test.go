@@ -6,6 +6,8 @@ package upgrade
 //
 // The locks reach their final state under a single replica, before the other version starts. Any later write is therefore a
 // disagreement, and never a late step towards that state.
+//
+// No lock here has a waiting Job that names one of its pauses. The previous release does not store such a Job first.
 
 import (
 	"encoding/json"
@@ -54,17 +56,17 @@ func (i *idleLocks) forget(name string) { delete(i.last, name) }
 
 // addOfPreviousRelease adds locks that the previous release has granted, paused and revoked. Only its replica may be running.
 func (i *idleLocks) addOfPreviousRelease() {
-	i.addOfPlugin("old", i.s.plugin, "")
-	i.addOverLimit("revoked-by-old-replica", "")
+	i.addOfPlugin("old", i.s.plugin)
+	i.addOverLimit("revoked-by-old-replica")
 }
 
-// addOfCurrentPlugin adds locks with the fields of this release, which the previous one drops if it writes them.
+// addOfCurrentPlugin adds locks that this release's plugin has acquired, paused and revoked.
 func (i *idleLocks) addOfCurrentPlugin() {
-	i.addOfPlugin("new", "kubectl distlock", v1alpha1.RevokedByAdministrator)
+	i.addOfPlugin("new", "kubectl distlock")
 	i.addHistory("paused-by-new-plugin")
 }
 
-// addOfCurrentReplica adds locks in the states that only this release's controller stores. Only its replica may be running.
+// addOfCurrentReplica adds locks whose status this release's controller has decided. Only its replica may be running.
 func (i *idleLocks) addOfCurrentReplica() {
 	i.t.Helper()
 	const name = "paused-with-job"
@@ -74,13 +76,35 @@ func (i *idleLocks) addOfCurrentReplica() {
 	job := fixture.Job("", name, name, i.s.commandUntilFinished(name)...)
 	job.Annotations[v1alpha1.DuringPauseAnnotation] = "fix"
 	i.s.Create(job)
-	i.addOverLimit("revoked-by-new-replica", v1alpha1.RevokedAtMaxHold)
+	i.addOverLimit("revoked-by-new-replica")
 	i.s.AwaitJob(name, "running", fixture.Running)
-	i.add(name, "held during its pause", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 2 })
+	i.s.Create(fixture.Job("", name+"-blocked", name))
+	mistyped := fixture.Job("", name+"-mistyped", name)
+	mistyped.Annotations[v1alpha1.DuringPauseAnnotation] = "fxi"
+	i.s.Create(mistyped)
+	i.add(name, "held during its pause", func(l *v1alpha1.DistLock) bool { return len(l.Status.Holders) == 2 && len(l.Status.Queue) == 2 })
+	i.addAwaitedTogether()
 }
 
-// addOfPlugin holds, pauses and revokes locks with a plugin, which stores the given reason with a revocation.
-func (i *idleLocks) addOfPlugin(version, plugin string, reason v1alpha1.RevokeReason) {
+// addAwaitedTogether adds a held and a paused lock, and a Job that has waited long enough to collect both.
+func (i *idleLocks) addAwaitedTogether() {
+	i.t.Helper()
+	const held, paused = "held-beside-pause", "paused-beside-hold"
+	i.s.CreateLock(held)
+	i.s.CreateClaim(held, held)
+	i.s.AwaitClaim(held, v1alpha1.ReasonGranted)
+	i.s.CreateLock(paused)
+	i.s.Create(protocol.PauseClaim(client.ObjectKey{Namespace: i.s.namespace, Name: paused}, "fix", "maintenance"))
+	i.s.AwaitClaim(protocol.PauseName(paused, "fix"), v1alpha1.ReasonGranted)
+	job := fixture.Job("", "awaits-both", held+","+paused)
+	job.Annotations[v1alpha1.AheadAnnotation] = "10m"
+	i.s.Create(job)
+	i.add(paused, "awaited", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 1 })
+	i.add(held, "not awaited", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 0 })
+}
+
+// addOfPlugin holds, pauses and revokes locks with a plugin.
+func (i *idleLocks) addOfPlugin(version, plugin string) {
 	i.t.Helper()
 	run := func(args string) { runScript(i.t, i.shell, fmt.Sprintf("%s -n %s %s", plugin, i.s.namespace, args)) }
 	create := func(state string) (name string) {
@@ -100,7 +124,7 @@ func (i *idleLocks) addOfPlugin(version, plugin string, reason v1alpha1.RevokeRe
 	revoked := create("revoked")
 	i.startStubbornJob(revoked)
 	run("revoke " + revoked + " --fail")
-	i.add(revoked, "revoked", isRevokedFor(reason))
+	i.add(revoked, "revoked", isRevokedFor(v1alpha1.RevokedByAdministrator))
 }
 
 // startStubbornJob returns once a Job holds a lock and ignores SIGTERM, so that its hold outlasts a revocation.
@@ -115,12 +139,12 @@ func (i *idleLocks) startStubbornJob(lock string) {
 	})
 }
 
-// addOverLimit adds a lock whose hold the only running replica has revoked at its time limit, and stored with the given reason.
-func (i *idleLocks) addOverLimit(name string, reason v1alpha1.RevokeReason) {
+// addOverLimit adds a lock whose hold the only running replica has revoked at its time limit.
+func (i *idleLocks) addOverLimit(name string) {
 	i.t.Helper()
 	i.s.CreateLock(name, fixture.Spec(v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(1))}))
 	i.s.CreateClaim(name, name)
-	i.add(name, "revoked", isRevokedFor(reason))
+	i.add(name, "revoked", isRevokedFor(v1alpha1.RevokedAtMaxHold))
 }
 
 func isRevokedFor(reason v1alpha1.RevokeReason) func(*v1alpha1.DistLock) bool {
