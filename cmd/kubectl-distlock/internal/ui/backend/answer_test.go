@@ -179,6 +179,7 @@ func eventfulBoard() *Backend {
 	failed := job("reminders-1", "mail")
 	failed.OwnerReferences = []metav1.OwnerReference{{APIVersion: "batch/v1", Kind: "CronJob", Name: "reminders", UID: "reminders", Controller: new(true)}}
 	failed.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobFailed, Status: corev1.ConditionTrue, Reason: "BackoffLimitExceeded", LastTransitionTime: ago}}
+	failed.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = ago.Format(time.RFC3339)
 	b.client = &eventfulCluster{board: b, history: v1alpha1.LockHistory{
 		ObjectMeta: metav1.ObjectMeta{Name: "mail", OwnerReferences: []metav1.OwnerReference{{UID: "mail"}}},
 		Runs:       []v1alpha1.PastRuns{{CronJob: "digest", Outcome: v1alpha1.OutcomeSkipped, Reason: string(diagnosis.CauseCooldown), Runs: 1, First: ago, Last: ago}},
