@@ -44,8 +44,10 @@ func (s State) Remember(work string) State {
 		}
 		dropped := firstToDrop(records)
 		next.Status.Done = slices.DeleteFunc(next.Status.Done, func(done string) bool { return done == dropped })
+		next.noteDropped(dropped)
 	}
 	next.Status.Done = append(next.Status.Done, work)
+	next.noteRecorded(work)
 	return next
 }
 
@@ -65,16 +67,30 @@ func firstToDrop(records []string) string {
 	return dropped
 }
 
-// MayHaveDropped reports whether the lock may have dropped the record of a scheduled run: its records of scheduled runs are
-// full, and the oldest one with the same work name is not for an earlier time.
+// MayHaveDropped reports whether the order of the records suggests that the lock has dropped that of a scheduled run: its
+// records of scheduled runs are full, and the oldest one with the same work name is not for an earlier time. False is no
+// proof, because spec.remember may have been raised, and a rerun may have written that oldest record.
 func (s State) MayHaveDropped(work string) bool {
 	records := s.recordsOfKind(work)
-	if len(records) == 0 || len(records) < s.recordLimit() {
+	if len(records) == 0 || s.HasRoomFor(work) {
 		return false
 	}
 	name, _ := splitScheduledWork(work)
 	oldest := slices.IndexFunc(records, func(record string) bool { return strings.HasPrefix(record, name+"@") })
 	return oldest < 0 || !isEarlierRun(records[oldest], work)
+}
+
+// HasRoomFor reports whether the lock could record work without dropping a record.
+func (s State) HasRoomFor(work string) bool { return len(s.recordsOfKind(work)) < s.recordLimit() }
+
+// RecordedTimes returns the scheduled times that have a record with a work name, in Unix seconds and in no particular order.
+func (s State) RecordedTimes(name string) (seconds []int64) {
+	for _, record := range s.Status.Done {
+		if nameOfRecord, second := splitScheduledWork(record); nameOfRecord == name && second != 0 {
+			seconds = append(seconds, second)
+		}
+	}
+	return seconds
 }
 
 // isEarlierRun reports whether a and b are scheduled runs with one work name, and a has the earlier time.
@@ -103,6 +119,9 @@ func (s State) recordLimit() int {
 func (s State) Forget(work string) State {
 	next := s.clone()
 	next.Status.Done = slices.DeleteFunc(next.Status.Done, func(done string) bool { return done == work })
+	if s.HasDone(work) {
+		next.noteForgotten(work)
+	}
 	return next
 }
 

@@ -7,7 +7,10 @@ import (
 	"testing"
 	"time"
 
+	batchv1 "k8s.io/api/batch/v1"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/protocol"
 )
 
 // The random schedules keep every invariant while reruns make up for failed runs, and meet runs that have done the work.
@@ -66,6 +69,38 @@ func TestRerun_Reports(t *testing.T) {
 		const want = "1 run. 1 failed. A rerun has made up for the run at "
 		if summary, _ := w.local.summarize(histories, time.Hour, "billing"); !strings.Contains(summary, want) {
 			w.failf("the summary is: %s", summary)
+		}
+	})
+}
+
+// The recorded period of a name survives a restart of the controller. Only the hub has one for a hub lock, and a lock that joins a
+// hub ends its own.
+func TestRerun_RecordedPeriod(t *testing.T) {
+	t.Parallel()
+	since := func(c *cluster) int64 {
+		return protocol.State{Status: c.lock("a").Status}.RecordedPeriod("billing").Since
+	}
+	completeRun := func(w *world, cronJob *batchv1.CronJob) {
+		w.runFor(time.Minute)
+		w.local.complete(request{kind: job, locks: "a", once: "billing", cronJob: cronJob, scheduledTime: time.Now().Unix()})
+		w.runFor(10 * time.Second)
+	}
+	scenario(t, func(w *world) {
+		w.addHub()
+		w.withLocks(spec{Remember: 10}, "a")
+		cronJob := w.local.createCronJob("billing", "a")
+		completeRun(w, cronJob)
+		first := since(w.local)
+		w.local.crashControllers()
+		w.local.startControllers()
+		completeRun(w, cronJob)
+		if first == 0 || since(w.local) != first {
+			w.failf("the period began at %d, and now begins at %d", first, since(w.local))
+		}
+		w.moveToHub("a")
+		completeRun(w, cronJob)
+		if since(w.local) != 0 || since(w.hub) <= first {
+			w.failf("the period begins at %d in the member, and at %d in the hub", since(w.local), since(w.hub))
 		}
 	})
 }
