@@ -124,8 +124,8 @@ func TestOutdated_ChangedAnnotations(t *testing.T) {
 	}
 }
 
-// A run that waited for a deploy fails without a pod. The event advises a rerun, which starts the new version, and is exempt
-// from the check.
+// A run that waited for a deploy fails without a pod. The event advises a rerun, which starts the new version although
+// the CronJob is suspended.
 func TestOutdated_FailsAndAdvisesManualRun(t *testing.T) {
 	t.Parallel()
 	ns := newServedLock(t, "nightly")
