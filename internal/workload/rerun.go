@@ -17,8 +17,15 @@ import (
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
+// omittedFromReruns are the options that would make a rerun give up, overtake a waiter or replace a newer run. A rerun is late
+// in any case, so it waits its turn.
+var omittedFromReruns = []string{
+	v1alpha1.IfHeldAnnotation, v1alpha1.WaitTimeoutAnnotation, v1alpha1.AheadAnnotation,
+	v1alpha1.SupersedeAnnotation, v1alpha1.SupersedeRunningAnnotation,
+}
+
 // NewRerun returns a Job that repeats a CronJob's run for a scheduled time, from the current template. Each call gives it
-// another name. It is in no supersede group, where it would replace newer runs.
+// another name.
 func NewRerun(cron *batchv1.CronJob, scheduled time.Time) *batchv1.Job {
 	template := cron.Spec.JobTemplate.DeepCopy()
 	job := &batchv1.Job{Spec: template.Spec, ObjectMeta: metav1.ObjectMeta{
@@ -29,13 +36,24 @@ func NewRerun(cron *batchv1.CronJob, scheduled time.Time) *batchv1.Job {
 	}}
 	request.MarkRerun(&job.ObjectMeta, scheduled)
 	maps.Copy(job.Annotations, RequestOfRuns(cron).Annotations)
-	for _, key := range []string{v1alpha1.SupersedeAnnotation, v1alpha1.SupersedeRunningAnnotation} {
-		delete(job.Annotations, key)
-		delete(job.Spec.Template.Annotations, key)
-		delete(job.Spec.Template.Annotations, v1alpha1.CronJobCopyPrefix+key)
-		delete(job.Spec.Template.Annotations, overriddenKey(key))
+	for _, key := range omittedFromReruns {
+		removeOption(job, key)
 	}
 	return job
+}
+
+// SetDuringPause lets a new rerun pass the pause with an ID, instead of any pause that its CronJob names.
+func SetDuringPause(rerun *batchv1.Job, id string) {
+	removeOption(rerun, v1alpha1.DuringPauseAnnotation)
+	rerun.Annotations[v1alpha1.DuringPauseAnnotation] = id
+}
+
+// removeOption removes a request annotation from a new run, with the copies from which the gate would restore it.
+func removeOption(run *batchv1.Job, key string) {
+	delete(run.Annotations, key)
+	delete(run.Spec.Template.Annotations, key)
+	delete(run.Spec.Template.Annotations, v1alpha1.CronJobCopyPrefix+key)
+	delete(run.Spec.Template.Annotations, overriddenKey(key))
 }
 
 // rerunName ends with the scheduled minutes, as the name of a scheduled run does. It shortens the CronJob's name so that

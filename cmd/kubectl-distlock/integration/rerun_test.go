@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +16,8 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -49,8 +52,17 @@ func billing(t *testing.T, ns, name, script string, annotations map[string]strin
 // runAtNewYear creates a scheduled run as the CronJob controller does.
 func runAtNewYear(t *testing.T, cron *batchv1.CronJob) *batchv1.Job {
 	t.Helper()
-	run := &batchv1.Job{ObjectMeta: metaName(cron.Namespace, cron.Name+"-"+newYearMinutes), Spec: *cron.Spec.JobTemplate.Spec.DeepCopy()}
-	run.Annotations = map[string]string{batchv1.CronJobScheduledTimestampAnnotation: newYear}
+	return runAt(t, cron, newYearOf(2026))
+}
+
+func newYearOf(year int) time.Time {
+	return time.Date(year, time.January, 1, 0, 0, 0, 0, time.FixedZone("", int((5*time.Hour+30*time.Minute).Seconds())))
+}
+
+func runAt(t *testing.T, cron *batchv1.CronJob, at time.Time) *batchv1.Job {
+	t.Helper()
+	run := &batchv1.Job{ObjectMeta: metaName(cron.Namespace, fmt.Sprint(cron.Name, "-", at.Unix()/60)), Spec: *cron.Spec.JobTemplate.Spec.DeepCopy()}
+	run.Annotations = map[string]string{batchv1.CronJobScheduledTimestampAnnotation: at.Format(time.RFC3339)}
 	run.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(cron, batchv1.SchemeGroupVersion.WithKind("CronJob"))}
 	fixture.Must(t, admin.Create(t.Context(), run))
 	return run
@@ -94,35 +106,144 @@ func TestRerun_WorkIsDoneOnce(t *testing.T) {
 	if said != "" || !strings.HasSuffix(mine, "-"+newYearMinutes) {
 		t.Errorf("rerun created %s, and said %q", mine, said)
 	}
-	onCall, _ := rerun(t, ns, "cronjob/billing", "--scheduled", newYearInUTC)
+	if onCall, said := rerun(t, ns, "cronjob/billing", "--scheduled", newYearInUTC); onCall != mine || !strings.Contains(said, "in progress") {
+		t.Errorf("the second call printed %s, and said %q", onCall, said)
+	}
 	fixture.Must(t, admin.Delete(t.Context(), blocker))
 	untilJob(t, ns, mine, "complete", fixture.Complete)
-	untilJob(t, ns, onCall, "complete", fixture.Complete)
-	expectRuns(2)
+	untilRecorded(t, ns, 1)
 
-	late, said := rerun(t, ns, "job/"+failed.Name)
-	expectOutcome(t, ns, late, v1alpha1.OutcomeAlreadyDone)
+	late, said := rerun(t, ns, "job/"+failed.Name, "--force")
+	if late != mine {
+		t.Errorf("the call after the success printed %s", late)
+	}
+	expectJobCount(t, ns, 2)
 	expectRuns(2)
 	paste(t, said, "distlock forget")
-	if r := distlock(t, ns, "rerun", "job/"+late); r.code != 1 || !strings.Contains(r.err, "has succeeded") {
-		t.Errorf("without its record, the rerun of a Job that has succeeded exited with %d: %s", r.code, r.err)
-	}
-	again, _ := rerun(t, ns, "job/"+late, "--force")
+	distlock(t, ns, "rerun", "job/"+mine).expectExit(t, cli.ExitFailed, "has succeeded", "--force")
+	distlock(t, ns, "rerun", "job/"+failed.Name).expectExit(t, cli.ExitFailed, "its record was removed")
+	again, _ := rerun(t, ns, "cronjob/billing", "--scheduled", newYearInUTC, "--force")
 	expectOutcome(t, ns, again, v1alpha1.OutcomeSucceeded)
 	expectRuns(3)
 }
 
-// Like any manual run, a rerun that finds its lock held fails instead of being deleted.
-func TestRerun_SkippedRerunFails(t *testing.T) {
+func untilRecorded(t *testing.T, ns string, records int) *v1alpha1.DistLock {
+	t.Helper()
+	return untilLock(t, ns, "ledger", "recording the work", func(l *v1alpha1.DistLock) bool { return len(l.Status.Done) == records })
+}
+
+// A success from before the CronJob had once is repeated only if the user names its Job, and adds --force.
+func TestRerun_SuccessBeforeRecords(t *testing.T) {
+	t.Parallel()
+	ns := ledgerWithRemember(t)
+	cron := billing(t, ns, "billing", "true", nil)
+	run := expectOutcome(t, ns, runAtNewYear(t, cron).Name, v1alpha1.OutcomeSucceeded)
+	distlock(t, ns, "rerun", "job/"+run.Name, "--dry-run").expectExit(t, 0, "created (dry run)", "a second rerun repeats the work")
+	patch(t, cron, `{"metadata": {"annotations": {"distlock.dev/once": "billing"}}}`)
+	if name, _ := rerun(t, ns, "cronjob/billing", "--scheduled", newYear, "--force"); name != run.Name {
+		t.Errorf("rerun printed %s", name)
+	}
+	distlock(t, ns, "rerun", "job/"+run.Name).expectExit(t, cli.ExitFailed, "has succeeded", "--force")
+	expectJobCount(t, ns, 1)
+	rerun(t, ns, "job/"+run.Name, "--force")
+	expectJobCount(t, ns, 2)
+}
+
+func patch(t *testing.T, object client.Object, change string) {
+	t.Helper()
+	fixture.Must(t, admin.Patch(t.Context(), object, client.RawPatch(types.MergePatchType, []byte(change))))
+}
+
+func patchStatus(t *testing.T, object client.Object, status string) {
+	t.Helper()
+	fixture.Must(t, admin.Status().Patch(t.Context(), object, client.RawPatch(types.MergePatchType, []byte(`{"status": `+status+`}`))))
+}
+
+// A rerun neither gives up nor overtakes a waiter, and the command says which CronJobs can lose runs behind it.
+func TestRerun_WaitsItsTurn(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
-	billing(t, ns, "billing", "true", map[string]string{"if-held": "Skip"})
-	untilClaim(t, ns, claimOn(t, ns, "blocker", "ledger").Name, v1alpha1.ReasonGranted)
-	name, said := rerun(t, ns, "cronjob/billing", "--scheduled", newYear)
-	if !strings.Contains(said, "a second rerun repeats the work") {
+	billing(t, ns, "skipping", "true", map[string]string{"if-held": "Skip"})
+	billing(t, ns, "hurried", "true", map[string]string{"wait-timeout": "1s", "ahead": "1h"})
+	billing(t, ns, "single", "true", nil, func(s *batchv1.CronJobSpec) { s.ConcurrencyPolicy = batchv1.ForbidConcurrent })
+	blocker := untilClaim(t, ns, claimOn(t, ns, "blocker", "ledger").Name, v1alpha1.ReasonGranted)
+	first, said := rerun(t, ns, "cronjob/skipping", "--scheduled", newYear)
+	const want = "CronJob/hurried (wait-timeout), CronJob/single (concurrencyPolicy: Forbid), CronJob/skipping (if-held: Skip) can be lost"
+	if !strings.Contains(said, want) || !strings.Contains(said, "--since") {
 		t.Errorf("rerun said %q", said)
 	}
-	expectOutcome(t, ns, name, v1alpha1.OutcomeSkipped)
+	second, _ := rerun(t, ns, "cronjob/hurried", "--scheduled", newYear)
+	if l := untilLock(t, ns, "ledger", "requested by both", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 2 }); l.Status.Queue[0].Ref.Name != first {
+		t.Errorf("the queue is %+v", l.Status.Queue)
+	}
+	fixture.Must(t, admin.Delete(t.Context(), blocker))
+	expectOutcome(t, ns, first, v1alpha1.OutcomeSucceeded)
+	if job := expectOutcome(t, ns, second, v1alpha1.OutcomeSucceeded); job.Annotations[v1alpha1.WaitTimeoutAnnotation] != "" {
+		t.Errorf("the rerun has the annotations %v", job.Annotations)
+	}
+}
+
+// A rerun whose cooldown would cancel the next scheduled run is refused, until the user follows the remedy.
+func TestRerun_Cooldown(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", fixture.Spec(v1alpha1.DistLockSpec{MinHoldSeconds: 79200}))
+	dueIn := func(hours int) func(*batchv1.CronJobSpec) {
+		return func(s *batchv1.CronJobSpec) {
+			due := time.Now().UTC().Add(time.Duration(hours) * time.Hour)
+			s.Schedule = fmt.Sprintf("%d %d * * *", due.Minute(), due.Hour())
+			s.TimeZone = new("Etc/UTC")
+		}
+	}
+	rerunOf := func(cron *batchv1.CronJob) result {
+		at := diagnosis.ScheduleOf(cron).Next(newYearOf(2026))
+		return distlock(t, ns, "rerun", "cronjob/"+cron.Name, "--dry-run=server", "--scheduled", at.Format(time.RFC3339))
+	}
+	skips := map[string]string{"if-held": "Skip"}
+	rerunOf(billing(t, ns, "later", "true", skips, dueIn(23))).expectSuccess(t)
+	rerunOf(billing(t, ns, "waiting", "true", nil, dueIn(21))).expectSuccess(t)
+	rerunOf(billing(t, ns, "patient", "true", map[string]string{"wait-timeout": "2h"}, dueIn(21))).expectSuccess(t)
+	digest := billing(t, ns, "digest", "true", skips, dueIn(21))
+	refused := rerunOf(digest).expectExit(t, cli.ExitFailed, "would cancel the run", "79200")
+	paste(t, strings.ReplaceAll(refused.err, "'", ""), "patch")
+	rerunOf(digest).expectSuccess(t)
+}
+
+// A rerun says that a pause blocks it. With the pause's ID, it runs once the Job without that ID is gone, and the lock stays paused.
+func TestRerun_DuringPause(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	billing(t, ns, "billing", "true", map[string]string{"during-pause": "other"})
+	distlock(t, ns, "pause", "ledger", "--id", "repair", "--reason", "a run has failed").expectSuccess(t)
+	args := []string{"cronjob/billing", "--scheduled", newYear}
+	if _, said := rerun(t, ns, args...); !strings.Contains(said, "--during-pause=repair") {
+		t.Errorf("rerun said %q", said)
+	}
+	args = append(args, "--during-pause=repair")
+	refused := distlock(t, ns, append([]string{"rerun"}, args...)...).expectExit(t, cli.ExitFailed, "is waiting")
+	paste(t, refused.err, "delete")
+	name, said := rerun(t, ns, args...)
+	if strings.Contains(said, "paused") {
+		t.Errorf("rerun said %q", said)
+	}
+	expectOutcome(t, ns, name, v1alpha1.OutcomeSucceeded)
+	distlock(t, ns, "list").expectExit(t, 0, "Paused")
+}
+
+// With if-outdated: Fail, a rerun that has waited for a deploy does not start the old code.
+func TestRerun_Outdated(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	deploy := untilClaim(t, ns, claimOn(t, ns, "deploy", "ledger").Name, v1alpha1.ReasonGranted)
+	cron := billing(t, ns, "billing", "true", map[string]string{"if-outdated": "Fail"})
+	old, _ := rerun(t, ns, "cronjob/billing", "--scheduled", newYear)
+	change := `[{"op": "replace", "path": "/spec/jobTemplate/spec/template/spec/containers/0/command/2", "value": "echo new"}]`
+	fixture.Must(t, admin.Patch(t.Context(), cron, client.RawPatch(types.JSONPatchType, []byte(change))))
+	patch(t, cron, `{"spec": {"suspend": true}}`)
+	fixture.Must(t, admin.Delete(t.Context(), deploy))
+	expectOutcome(t, ns, old, v1alpha1.OutcomeOutdated)
+	current, _ := rerun(t, ns, "job/"+old)
+	expectOutcome(t, ns, current, v1alpha1.OutcomeSucceeded)
 }
 
 // A rerun does not replace the newer run that is waiting in its CronJob's group, and both run.
@@ -139,19 +260,22 @@ func TestRerun_DoesNotSupersede(t *testing.T) {
 	expectOutcome(t, ns, name, v1alpha1.OutcomeSucceeded)
 }
 
-// The record may be that of a CronJob for other work, so the rerun fails unless its CronJob declares that the work is shared.
+// The record may be that of a CronJob for other work. So a run that has failed for that reason is not done, and neither is its rerun.
 func TestRerun_OnceNameShared(t *testing.T) {
 	t.Parallel()
 	ns := ledgerWithRemember(t)
-	billing(t, ns, "copy", "true", map[string]string{"once": "billing"})
+	copied := billing(t, ns, "copy", "true", map[string]string{"once": "billing"})
 	billing(t, ns, "twin", "true", map[string]string{"once": "billing", "if-done": "Skip"})
 	expectOutcome(t, ns, runAtNewYear(t, billing(t, ns, "billing", "true", map[string]string{"once": "billing"})).Name, v1alpha1.OutcomeSucceeded)
-	ofCopy, _ := rerun(t, ns, "cronjob/copy", "--scheduled", newYear)
-	ofTwin, _ := rerun(t, ns, "cronjob/twin", "--scheduled", newYear)
+	failed := expectOutcome(t, ns, runAtNewYear(t, copied).Name, v1alpha1.OutcomeFailed)
+	distlock(t, ns, "rerun", "job/"+failed.Name).expectExit(t, cli.ExitFailed, "another CronJob", "--force")
+	ofCopy, _ := rerun(t, ns, "job/"+failed.Name, "--force")
 	if ending := workload.FinalCondition(untilJob(t, ns, ofCopy, "finished", jobHasEnded)); ending.Reason != v1alpha1.ReasonOnceNameShared {
 		t.Errorf("the copy's rerun has ended with %+v", ending)
 	}
-	expectOutcome(t, ns, ofTwin, v1alpha1.OutcomeAlreadyDone)
+	if ofTwin, said := rerun(t, ns, "cronjob/twin", "--scheduled", newYear); ofTwin != "" {
+		t.Errorf("the twin's rerun printed %s, and said %q", ofTwin, said)
+	}
 }
 
 // The event of an outdated run advises a command that runs the new template for that run's time.
@@ -173,17 +297,40 @@ func TestRerun_AdvisedForOutdatedRun(t *testing.T) {
 	}
 }
 
-// Without a record, only full records that reach back far enough show that the work is still to be done.
-func TestRerun_FullRecords(t *testing.T) {
+// A record for an earlier time does not show that the work is still to be done, because a rerun may have written it.
+func TestRerun_EarlierRecordProvesNothing(t *testing.T) {
 	t.Parallel()
 	ns := testEnv.Namespace(t)
-	l := lockIn(t, ns, "ledger", fixture.Spec(v1alpha1.DistLockSpec{Remember: 1}))
+	patchStatus(t, lockIn(t, ns, "ledger", fixture.Spec(v1alpha1.DistLockSpec{Remember: 100})), `{"done": ["billing@1735669800"]}`)
 	billing(t, ns, "billing", "true", map[string]string{"once": "billing"})
-	fixture.Must(t, admin.Status().Patch(t.Context(), l, client.RawPatch(types.MergePatchType, []byte(`{"status": {"done": ["billing@1735669800"]}}`))))
-	before := []string{"rerun", "cronjob/billing", "--dry-run=server", "--scheduled=2024-01-01T00:00:00+05:30"}
-	distlock(t, ns, before...).expectExit(t, cli.ExitFailed, "are full", "--force")
-	distlock(t, ns, append(before, "--force")...).expectSuccess(t)
-	distlock(t, ns, "rerun", "cronjob/billing", "--dry-run=server", "--scheduled", newYear).expectSuccess(t)
+	args := []string{"rerun", "cronjob/billing", "--dry-run=server", "--scheduled", newYear}
+	distlock(t, ns, args...).expectExit(t, cli.ExitFailed, "may not reach back", "--force")
+	distlock(t, ns, append(args, "--force")...).expectExit(t, 0, "created")
+}
+
+// A failed run needs no --force although its lock has no recorded period, as after an upgrade, or is a key that was deleted when idle.
+// It does once the lock has a hub, which has the records of the other clusters.
+func TestRerun_FailedRunWithoutPeriod(t *testing.T) {
+	t.Parallel()
+	ns, dir := ledgerWithRemember(t), t.TempDir()
+	cron := billing(t, ns, "billing", "! mkdir "+dir+"/failed", map[string]string{"once": "billing"})
+	failed := expectOutcome(t, ns, runAt(t, cron, newYearOf(2025)).Name, v1alpha1.OutcomeFailed)
+	runAtNewYear(t, cron)
+	l := untilRecorded(t, ns, 1)
+	if since := (protocol.State{Status: l.Status}).RecordedPeriod("billing").Since; since < l.CreationTimestamp.Unix()-1 {
+		t.Errorf("the period begins at %d, before its first record was written", since)
+	}
+	patchStatus(t, l, `{"recordedPeriods": null}`)
+	distlock(t, ns, "rerun", "job/"+failed.Name, "--dry-run").expectExit(t, 0, "created")
+	patch(t, l, `{"spec": {"remember": null, "hub": {"name": "hub"}}}`)
+	distlock(t, ns, "rerun", "job/"+failed.Name, "--dry-run").expectExit(t, cli.ExitFailed, "only the hub")
+
+	lockIn(t, ns, "tenants", fixture.Spec(v1alpha1.DistLockSpec{Remember: 100, PerKey: true}))
+	ofKey := runAtNewYear(t, billing(t, ns, "tenant", "false", map[string]string{"lock": "tenants.a", "once": "billing"}))
+	expectOutcome(t, ns, ofKey.Name, v1alpha1.OutcomeFailed)
+	key := untilLock(t, ns, "tenants.a", "free", isFree)
+	fixture.Must(t, admin.Delete(t.Context(), key))
+	distlock(t, ns, "rerun", "job/"+ofKey.Name, "--dry-run").expectExit(t, 0, "created")
 }
 
 // A dry run creates nothing, and anybody can create the manifest that it prints.
@@ -191,7 +338,7 @@ func TestRerun_PrintedManifest(t *testing.T) {
 	t.Parallel()
 	ns := ledgerWithRemember(t)
 	billing(t, ns, "billing", "true", map[string]string{"once": "billing"})
-	args := []string{"rerun", "cronjob/billing", "--scheduled", newYear}
+	args := []string{"rerun", "cronjob/billing", "--force", "--scheduled", newYear}
 	distlock(t, ns, append(args, "--dry-run=server")...).expectExit(t, 0, "created (server dry run)")
 	manifest := distlock(t, ns, append(args, "--dry-run=client", "-o", "yaml")...).expectSuccess(t).out
 	expectNoJobs(t, ns)
@@ -203,10 +350,15 @@ func TestRerun_PrintedManifest(t *testing.T) {
 
 func expectNoJobs(t *testing.T, ns string) {
 	t.Helper()
+	expectJobCount(t, ns, 0)
+}
+
+func expectJobCount(t *testing.T, ns string, want int) {
+	t.Helper()
 	var jobs batchv1.JobList
 	fixture.Must(t, admin.List(t.Context(), &jobs, client.InNamespace(ns)))
-	if len(jobs.Items) > 0 {
-		t.Errorf("Job %s was created", jobs.Items[0].Name)
+	if len(jobs.Items) != want {
+		t.Errorf("the Jobs are %v, want %d", cli.NamesIn(&jobs), want)
 	}
 }
 
@@ -222,20 +374,70 @@ func TestRerun_RejectedTimes(t *testing.T) {
 		"billing":                            "must be job/NAME or cronjob/NAME",
 		"cronjob/billing":                    "--scheduled: is required",
 		"cronjob/billing --scheduled=monday": "must be a time such as",
-		"cronjob/billing --scheduled=2026-01-01T00:00:00Z":                     "is not on the schedule",
+		"cronjob/billing --scheduled=2026-01-01T00:00:00Z":                     "are " + newYear + " and 2027-01-01T00:00:00+05:30",
+		"cronjob/billing --scheduled=" + newYear + " --scheduled=" + newYear:   "cannot be repeated",
+		"cronjob/billing cronjob/zoneless --scheduled=" + newYear:              "unexpected argument",
+		"cronjob/billing --during-pause=A --scheduled=" + newYear:              "must be the ID of a pause",
 		"cronjob/billing --scheduled=2025-12-31T18:30:01Z":                     "is not on the schedule",
 		"cronjob/billing --scheduled=" + future:                                "is in the future",
 		"cronjob/billing --time-zone=Etc/UTC --scheduled=2026-01-01T00:00:00Z": "differs from the CronJob's",
 		"cronjob/zoneless --scheduled=" + newYear:                              "--time-zone: is required",
 		"cronjob/zoneless --time-zone=Etc/UTC --scheduled=" + newYear:          "is not on the schedule",
 		"cronjob/zoneless --time-zone=Local --scheduled=" + newYear:            "must be a time zone",
-		"cronjob/interval --scheduled=" + newYear:                              "name the Job instead",
+		"cronjob/interval --scheduled=" + newYear:                              "has no fixed times",
 		"job/billing-1 --scheduled=" + newYear:                                 "cannot be combined with a Job",
 	} {
 		distlock(t, ns, strings.Fields("rerun "+line)...).expectExit(t, cli.ExitUsage, want)
 	}
 	expectNoJobs(t, ns)
 	rerun(t, ns, "cronjob/zoneless", "--time-zone=Asia/Kolkata", "--scheduled", newYear)
+}
+
+// A zone must fit the CronJob's last run, unless the time is known or the user insists. It is not needed if only UTC fits.
+func TestRerun_ZoneFitsLastRun(t *testing.T) {
+	t.Parallel()
+	ns := newLedgerNamespace(t)
+	for name, last := range map[string]string{"kolkata": newYearInUTC, "utc": "2026-01-01T00:00:00Z"} {
+		cron := billing(t, ns, name, "true", nil, func(s *batchv1.CronJobSpec) { s.TimeZone, s.Suspend = nil, new(true) })
+		patchStatus(t, cron, `{"lastScheduleTime": "`+last+`"}`)
+	}
+	for line, want := range map[string]string{
+		"cronjob/kolkata --scheduled=2025-01-01T00:00:00Z":                               "--time-zone: is required",
+		"cronjob/kolkata --scheduled=2025-01-01T00:00:00Z --time-zone=Etc/UTC":           "correct the zone",
+		"cronjob/kolkata --scheduled=2025-01-01T00:00:00Z --time-zone=Etc/UTC --force":   "created",
+		"cronjob/kolkata --scheduled=2025-01-01T00:00:00+05:30 --time-zone=Asia/Kolkata": "created",
+		"cronjob/kolkata --scheduled=" + newYear:                                         "created",
+		"cronjob/kolkata --time-zone=Etc/UTC --scheduled=" + newYear:                     "created",
+		"cronjob/utc --scheduled=2025-01-01T00:00:00Z":                                   "created",
+	} {
+		code := cli.ExitUsage
+		if want == "created" {
+			code = 0
+		}
+		distlock(t, ns, strings.Fields("rerun --dry-run "+line)...).expectExit(t, code, want)
+	}
+}
+
+// The command that is suggested for a deleted Job works, although the schedule has changed or has no fixed times. If no command
+// would accept the time, none is suggested.
+func TestRerun_SuggestionForDeletedJob(t *testing.T) {
+	t.Parallel()
+	ns := ledgerWithRemember(t)
+	for name, c := range map[string]struct {
+		schedule, last string
+		annotations    map[string]string
+	}{
+		"moved":    {schedule: "0 1 1 1 *", last: newYearInUTC, annotations: map[string]string{"once": "moved"}},
+		"interval": {schedule: "@every 8760h", last: "2025-12-31T18:30:07Z"},
+	} {
+		cron := billing(t, ns, name, "true", c.annotations, func(s *batchv1.CronJobSpec) { s.Schedule, s.Suspend = c.schedule, new(true) })
+		if r := distlock(t, ns, "rerun", "job/"+name+"-"+newYearMinutes); r.code != cli.ExitFailed || strings.Contains(r.err, "kubectl") {
+			t.Errorf("%s: for a time that is not known, rerun exited with %d: %s", name, r.code, r.err)
+		}
+		patchStatus(t, cron, `{"lastScheduleTime": "`+c.last+`"}`)
+		paste(t, distlock(t, ns, "rerun", "job/"+name+"-"+newYearMinutes).expectExit(t, cli.ExitFailed).err, "distlock rerun")
+	}
+	expectJobCount(t, ns, 2)
 }
 
 // A Job must have finished, and have a scheduled time. If it is gone, the error has the command for its time.

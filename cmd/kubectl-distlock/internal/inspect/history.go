@@ -114,11 +114,16 @@ func (c Client) History(ctx context.Context, l *v1alpha1.DistLock) (*v1alpha1.Lo
 	h := &v1alpha1.LockHistory{}
 	err := c.Get(ctx, client.ObjectKeyFromObject(l), h)
 	switch {
-	case err == nil && slices.ContainsFunc(h.OwnerReferences, func(o metav1.OwnerReference) bool { return o.UID == l.UID }):
+	case err == nil && IsHistoryOf(h, l):
 		return h, nil
 	case meta.IsNoMatchError(err):
 		c.Warn("the LockHistory CRD is missing, so only existing Jobs, claims and events are shown: apply the CRDs of this version")
 		return nil, nil
 	}
 	return nil, c.tolerate("LockHistories", client.IgnoreNotFound(err))
+}
+
+// IsHistoryOf reports whether a history belongs to a lock, and not to an earlier one with its name.
+func IsHistoryOf(h *v1alpha1.LockHistory, l *v1alpha1.DistLock) bool {
+	return slices.ContainsFunc(h.OwnerReferences, func(o metav1.OwnerReference) bool { return o.UID == l.UID })
 }
