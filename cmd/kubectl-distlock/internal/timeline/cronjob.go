@@ -10,7 +10,9 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/evidence"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
+	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/request"
 )
 
@@ -23,11 +25,18 @@ type cronJobFacts struct {
 	schedule *cron.SpecSchedule
 	// known are its runs that the history, a hold or a Job shows, also before the period.
 	known []v1alpha1.PastRuns
+	// recorded are the times of its run-once records, in Unix seconds. They can outlast the reruns in the history.
+	recorded []int64
 }
 
 // describeCronJob takes the known runs of a CronJob, which must include those of existing Jobs and of holds.
 func (b *builder) describeCronJob(c *batchv1.CronJob, known []v1alpha1.PastRuns) cronJobFacts {
-	return cronJobFacts{created: c.CreationTimestamp.Time, hasLockSince: b.adoptionTime(c, known), schedule: scheduleOf(c), known: known}
+	facts := cronJobFacts{created: c.CreationTimestamp.Time, hasLockSince: b.adoptionTime(c, known), schedule: scheduleOf(c), known: known}
+	mayBeOfAnother := slices.ContainsFunc(known, func(r v1alpha1.PastRuns) bool { return r.Reason == v1alpha1.ReasonOnceNameShared })
+	if !mayBeOfAnother {
+		facts.recorded = protocol.State{Status: b.Lock.Status}.RecordedTimes(evidence.OnceNameOf(c))
+	}
+	return facts
 }
 
 // hadLockBefore reports whether the CronJob also had runs with the lock before those without it.

@@ -27,24 +27,36 @@ func existingRerun(scheduled, ended int) batchv1.Job {
 }
 
 // A summary counts each scheduled time once, and says which a rerun has made up for. Only a rerun that has succeeded does so,
-// and only for a time whose own run has not.
+// and only for a counted run that has not. The summary names the times that remain undone.
 func TestSummarize_Reruns(t *testing.T) {
 	const counts = "3 runs. 1 succeeded and 2 failed."
+	const oneMadeUp = " A rerun has made up for the run at 05:00. No success is known for 05:05."
+	succeeded := func(scheduled int) v1alpha1.PastRerun { return pastRerun(v1alpha1.OutcomeSucceeded, scheduled, 430) }
+	failed := func(scheduled int) v1alpha1.PastRerun { return pastRerun(v1alpha1.OutcomeFailed, scheduled, 425) }
 	for name, c := range map[string]struct {
 		reruns []v1alpha1.PastRerun
 		jobs   []batchv1.Job
 		want   string
 	}{
-		"recorded":     {reruns: []v1alpha1.PastRerun{pastRerun(v1alpha1.OutcomeSucceeded, 300, 430)}, want: " A rerun has made up for the run at 05:00."},
-		"only its Job": {jobs: []batchv1.Job{existingRerun(300, 430)}, want: " A rerun has made up for the run at 05:00."},
+		"recorded":        {reruns: []v1alpha1.PastRerun{succeeded(300)}, want: oneMadeUp},
+		"only its Job":    {jobs: []batchv1.Job{existingRerun(300, 430)}, want: oneMadeUp},
+		"after a failure": {reruns: []v1alpha1.PastRerun{failed(300), succeeded(300)}, want: oneMadeUp},
 		"two times": {
-			reruns: []v1alpha1.PastRerun{pastRerun(v1alpha1.OutcomeSucceeded, 305, 425), pastRerun(v1alpha1.OutcomeSucceeded, 300, 430)},
+			reruns: []v1alpha1.PastRerun{succeeded(305), succeeded(300)},
 			jobs:   []batchv1.Job{existingRerun(300, 430)},
 			want:   " Reruns have made up for 2 runs from 05:00 to 05:05.",
 		},
-		"running":                    {jobs: []batchv1.Job{existingRerun(300, 0)}},
-		"failed, and already done":   {reruns: []v1alpha1.PastRerun{pastRerun(v1alpha1.OutcomeFailed, 300, 430), pastRerun(v1alpha1.OutcomeAlreadyDone, 305, 430)}},
-		"of a run that succeeded":    {reruns: []v1alpha1.PastRerun{pastRerun(v1alpha1.OutcomeSucceeded, 310, 430)}},
+		"a time without a run": {
+			reruns: []v1alpha1.PastRerun{succeeded(295), succeeded(300), failed(305)},
+			want:   " A rerun has made up for the run at 05:00. A rerun has done the work of another time, at 04:55. No success is known for 05:05.",
+		},
+		"failed for a time without a run": {reruns: []v1alpha1.PastRerun{failed(295)}, want: " No success is known for 04:55, 05:00, and 05:05."},
+		"running":                         {jobs: []batchv1.Job{existingRerun(300, 0)}, want: " No success is known for 05:05."},
+		"failed, and already done": {
+			reruns: []v1alpha1.PastRerun{failed(300), pastRerun(v1alpha1.OutcomeAlreadyDone, 305, 430)},
+			want:   " No success is known for 05:00.",
+		},
+		"of a run that succeeded":    {reruns: []v1alpha1.PastRerun{succeeded(310), failed(310)}, want: " No success is known for 05:00 and 05:05."},
 		"finished before the period": {reruns: []v1alpha1.PastRerun{pastRerun(v1alpha1.OutcomeSucceeded, -300, -200)}},
 	} {
 		h := withRuns(pollRuns(v1alpha1.OutcomeFailed, 300, 305), pollRuns(v1alpha1.OutcomeSucceeded, 310, 310))
