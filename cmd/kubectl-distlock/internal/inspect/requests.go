@@ -13,7 +13,6 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
-	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/timeline"
 	"github.com/distlock-dev/distlock/internal/attribution"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
@@ -172,7 +171,7 @@ func cronJobsOn(u *diagnosis.Usage, s *diagnosis.Snapshot, histories Histories) 
 			State: func() string {
 				runs, hasAllRuns := workload.RunsOf(cron, s.Runs), s.HasJobsOf.Has(cron.Namespace)
 				status := cronJobStatus(cron, runs, hasAllRuns)
-				if len(activeRuns(runs)) > 0 || !hasAllRuns {
+				if !hasAllRuns {
 					return status
 				}
 				return strings.TrimSuffix(status+". "+lastRun(u, cron, runs, histories), ". ")
@@ -184,34 +183,6 @@ func cronJobsOn(u *diagnosis.Usage, s *diagnosis.Snapshot, histories Histories) 
 		all = append(all, r)
 	}
 	return all
-}
-
-// lastRun says what became of a CronJob's last run, or returns "" if it has had none. runs have all ended, and are oldest
-// first. Only the history knows of a run that was deleted, as a skipped one is.
-func lastRun(u *diagnosis.Usage, cron *batchv1.CronJob, runs []*batchv1.Job, histories Histories) string {
-	scheduled := cron.Status.LastScheduleTime
-	if len(runs) > 0 && !runs[len(runs)-1].CreationTimestamp.Before(scheduled) {
-		last := runs[len(runs)-1]
-		return "Its last run was Job/" + last.Name + ": " + JobStatus(last)
-	}
-	if scheduled == nil {
-		return ""
-	}
-	outcome := "no longer exists, and its outcome is unknown"
-	history := histories(u.Lock)
-	if history == nil && cron.Namespace != u.Key.Namespace { // the history is in the lock's namespace
-		outcome = "no longer exists, and its outcome is not visible from this namespace"
-	}
-	if history != nil {
-		name := strings.TrimPrefix(u.ObjectName("CronJob", cron), "CronJob/")
-		isLast := func(r v1alpha1.PastRuns) bool {
-			return r.CronJob == name && r.Last.Time.Equal(scheduled.Truncate(time.Minute))
-		}
-		if i := slices.IndexFunc(history.Runs, isLast); i >= 0 {
-			outcome = timeline.OutcomeOfRun(history.Runs[i])
-		}
-	}
-	return "Its last run " + outcome
 }
 
 // cronJobOwnerPrefix begins the Owner of a CronJob. No lock stores such an owner.

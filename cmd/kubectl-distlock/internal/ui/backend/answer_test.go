@@ -23,10 +23,12 @@ import (
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
+	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/inspect"
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/ui"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/lockclaim"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -180,6 +182,11 @@ func eventfulBoard() *Backend {
 	failed.OwnerReferences = []metav1.OwnerReference{{APIVersion: "batch/v1", Kind: "CronJob", Name: "reminders", UID: "reminders", Controller: new(true)}}
 	failed.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobFailed, Status: corev1.ConditionTrue, Reason: "BackoffLimitExceeded", LastTransitionTime: ago}}
 	failed.Annotations[batchv1.CronJobScheduledTimestampAnnotation] = ago.Format(time.RFC3339)
+	rerun := job("reminders-rerun", "mail")
+	rerun.OwnerReferences = failed.OwnerReferences
+	rerun.CreationTimestamp = metav1.Now()
+	rerun.Status.Conditions = []batchv1.JobCondition{{Type: batchv1.JobComplete, Status: corev1.ConditionTrue, LastTransitionTime: ago}}
+	request.MarkRerun(&rerun.ObjectMeta, ago.Add(-time.Hour))
 	b.client = &eventfulCluster{board: b, history: v1alpha1.LockHistory{
 		ObjectMeta: metav1.ObjectMeta{Name: "mail", OwnerReferences: []metav1.OwnerReference{{UID: "mail"}}},
 		Runs:       []v1alpha1.PastRuns{{CronJob: "digest", Outcome: v1alpha1.OutcomeSkipped, Reason: string(diagnosis.CauseCooldown), Runs: 1, First: ago, Last: ago}},
@@ -244,7 +251,7 @@ func TestAnswer_Rows(t *testing.T) {
 	}
 }
 
-// The search finds what the page shows. A CronJob's row has the outcome of its last run.
+// The search finds what the page shows. A CronJob's row has the outcome of its last scheduled run, whatever a later rerun has done.
 func TestAnswer_Search(t *testing.T) {
 	t.Parallel()
 	b := eventfulBoard()
@@ -270,6 +277,18 @@ func TestAnswer_Search(t *testing.T) {
 		if !strings.Contains(found, want) || len(v.Locks) > 1 {
 			t.Errorf("searching for %q finds:\n%swant %q", search, found, want)
 		}
+	}
+}
+
+// If the Job of a CronJob's last run is gone, its pane gives the same reason as its row.
+func TestAnswer_PaneHasDeletedLastRun(t *testing.T) {
+	t.Parallel()
+	b := eventfulBoard()
+	row := b.View(ui.Query{Search: "cronjob/digest"}).Requests[0]
+	d, err := b.Details(t.Context(), "billing", "mail", row.Owner)
+	fixture.Must(t, err)
+	if !strings.Contains(row.State, "in cooldown") || !slices.Contains(d.Workload.Fields, inspect.Setting{Name: "Status", Value: row.State}) {
+		t.Errorf("the row says %q, and the pane %+v", row.State, d.Workload.Fields)
 	}
 }
 
