@@ -53,7 +53,7 @@ func TestRecordedPeriod_Hub(t *testing.T) {
 	}
 }
 
-// However many records are removed, the periods fit the schema, and a removed time never looks as if it had had no record.
+// However many records are removed, the periods fit the schema, and a removed time never looks as if it were missing.
 func TestRecordedPeriod_Limits(t *testing.T) {
 	s := protocol.State{Spec: v1alpha1.DistLockSpec{Remember: 1}}
 	for second := range int64(102) {

@@ -159,7 +159,7 @@ func TestRerunPeriod_AfterImport(t *testing.T) {
 	export, err := testEnv.Kubectl(t.Context(), "get", "distlocks", "-n", ns, "-o", "json")
 	fixture.Must(t, err)
 	file := filepath.Join(t.TempDir(), "locks.json")
-	fixture.Must(t, os.WriteFile(file, []byte(export), 0o600))
+	fixture.Must(t, os.WriteFile(file, export, 0o600))
 	distlock(t, ns, "import", file).expectSuccess(t)
 	proxy.rerun(t, ns, "cronjob/billing").expectExit(t, cli.ExitFailed, "5      Unknown")
 	expectJobCount(t, ns, 1)

@@ -98,7 +98,7 @@ func (r *rerunner) selectCronJobs(ctx context.Context, args []string) ([]*batchv
 func (r *rerunner) readCronJobs(ctx context.Context, args []string) ([]*batchv1.CronJob, error) {
 	byName := map[string]*batchv1.CronJob{}
 	for _, argument := range args {
-		if parts := inspect.WorkloadArgument.FindStringSubmatch(argument); parts == nil || parts[1] == "" {
+		if parts := inspect.WorkloadArgument.FindStringSubmatch(argument); len(parts) < 2 || parts[1] == "" {
 			return nil, cli.UsageError("NAME: %q must be cronjob/NAME with --since", argument)
 		}
 		object, err := r.cluster.Workload(ctx, argument)
