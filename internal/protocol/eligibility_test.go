@@ -36,3 +36,22 @@ func TestAnnotationsAtFault_CorrectionEndsRun(t *testing.T) {
 		}
 	}
 }
+
+// Only a hub lock rejects a Job that names a pause, and even there its pods must block the lock if it is running without a hold.
+func TestCheckEligible_NamedPauseAtHub(t *testing.T) {
+	hub := &v1alpha1.Hub{Name: "main"}
+	for name, c := range map[string]struct {
+		hub     *v1alpha1.Hub
+		running bool
+		want    error
+	}{
+		"local lock":        {},
+		"hub lock":          {hub: hub, want: protocol.ErrPausedAtHub},
+		"hub lock, running": {hub: hub, running: true},
+	} {
+		r := protocol.Request{Waiter: v1alpha1.Waiter{Ref: protocol.JobRef("fix", "1")}, DuringPause: "freeze", Running: c.running}
+		if err := (protocol.State{Spec: v1alpha1.DistLockSpec{Hub: c.hub}}).CheckEligible(r, "billing"); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}

@@ -195,3 +195,47 @@ func TestEvaluateJobHold_LastsUntilJobHasFailed(t *testing.T) {
 		t.Errorf("got %+v, and endsWithPods is %t", facts, endsWithPods)
 	}
 }
+
+// A Job's hold is revoked for another lock only if the reconcile of that lock has stopped it. A hold-back or a manual change is the Job's own.
+func TestEvaluateJobHold_ReasonToStop(t *testing.T) {
+	h := v1alpha1.Hold{FencingToken: 7}
+	const running, stopped = protocol.MayStartPods, protocol.StoppedUntilResumed
+	for name, c := range map[string]struct {
+		job      protocol.JobState
+		want     v1alpha1.RevokeReason
+		wantIdle bool
+	}{
+		"running":                    {job: protocol.JobState{Lock: "a", Token: "7", Pods: running}},
+		"held back while running":    {job: protocol.JobState{Lock: "a", Token: "7", Pods: running, HeldBack: true}, want: v1alpha1.RevokedForJob},
+		"held back before its start": {job: protocol.JobState{Lock: "a", Pods: stopped, Suspended: true, HeldBack: true}, want: v1alpha1.RevokedForJob, wantIdle: true},
+		"requeued, with one lock":    {job: protocol.JobState{Lock: "a", Token: "7", RevokedToken: 7, Pods: stopped, Suspended: true}, want: v1alpha1.RevokedForJob},
+		"requeued by another lock": {
+			job: protocol.JobState{Lock: "a,b", Token: "7", RevokedToken: 7, Pods: stopped, Suspended: true}, want: v1alpha1.RevokedWithOtherLock,
+		},
+		"requeued, and resumed manually": {job: protocol.JobState{Lock: "a,b", Token: "7", RevokedToken: 7, Pods: running}},
+	} {
+		facts, _ := protocol.State{}.EvaluateJobHold(h, c.job, true)
+		if facts.MustStop != c.want || facts.Idle != c.wantIdle {
+			t.Errorf("%s: the facts are %+v, want the reason %q and idle: %t", name, facts, c.want, c.wantIdle)
+		}
+	}
+}
+
+// A revoked multi-lock claim loses its other locks too. No other granted claim is stopped by its own condition.
+func TestEvaluateClaimHold_RevokedWithOtherLock(t *testing.T) {
+	for _, c := range []struct {
+		locks, reason string
+		want          v1alpha1.RevokeReason
+	}{
+		{locks: "a,b", reason: v1alpha1.ReasonRevoked, want: v1alpha1.RevokedWithOtherLock},
+		{locks: "a,b", reason: v1alpha1.ReasonGranted},
+		{locks: "a", reason: v1alpha1.ReasonRevoked},
+	} {
+		claim := &v1alpha1.LockClaim{Spec: v1alpha1.LockClaimSpec{LockName: c.locks}}
+		claim.Status.FencingToken = 7
+		claim.Status.Conditions = []metav1.Condition{{Type: v1alpha1.GrantedCondition, Reason: c.reason}}
+		if got := (protocol.State{}).EvaluateClaimHold(v1alpha1.Hold{FencingToken: 7}, claim, "").MustStop; got != c.want {
+			t.Errorf("%s, %s: the reason is %q, want %q", c.locks, c.reason, got, c.want)
+		}
+	}
+}

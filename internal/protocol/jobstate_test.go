@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/protocol"
 )
@@ -48,6 +50,29 @@ func TestDefersStop_UncountedSuccess(t *testing.T) {
 		"the last pod does not respond": {job: stoppingSidecar, revokedFor: time.Minute},
 	} {
 		if got := c.job.DefersStop(c.revokedFor); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+// A revocation interrupts a run only if the Job was resumed for that hold, or if the hold covers the pods of a lost one. Otherwise a
+// Job without retries would fail for a run that was interrupted earlier, or that never had the lock.
+func TestJobState_EndsRunWith(t *testing.T) {
+	now := metav1.NowMicro()
+	ordinary := v1alpha1.Hold{FencingToken: 7, AcquireTime: now}
+	covering := v1alpha1.Hold{FencingToken: 7, AcquireTime: now, RevokeTime: &now}
+	for name, c := range map[string]struct {
+		job  protocol.JobState
+		hold v1alpha1.Hold
+		want bool
+	}{
+		"resumed for it":         {job: protocol.JobState{Token: "7"}, hold: ordinary, want: true},
+		"resumed for an earlier": {job: protocol.JobState{Token: "5"}, hold: ordinary},
+		"has lost its hold":      {job: protocol.JobState{Token: "5"}, hold: covering, want: true},
+		"requeued since":         {job: protocol.JobState{Token: "5", RevokedToken: 5}, hold: covering},
+		"has never had a hold":   {hold: covering},
+	} {
+		if got := c.job.EndsRunWith(c.hold); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
 	}

@@ -76,3 +76,19 @@ func TestRevocationOf_EachReason(t *testing.T) {
 		}
 	}
 }
+
+// The stored reason tells a yield, the lock's limit, both, and a hub's limit apart.
+func TestReasonToRevoke_YieldAndLimits(t *testing.T) {
+	spec := v1alpha1.DistLockSpec{MaxHoldSeconds: new(int32(60))}
+	for want, facts := range map[v1alpha1.RevokeReason]HoldFacts{
+		"":                                {},
+		v1alpha1.RevokedForYield:          {Yield: YieldAndRequeue},
+		v1alpha1.RevokedAtMaxHold:         {Held: time.Minute},
+		v1alpha1.RevokedForYieldAtMaxHold: {Yield: YieldAndRequeue, Held: time.Minute},
+		v1alpha1.RevokedAtHubMaxHold:      {RevokedAtHub: v1alpha1.Revocation{Reason: v1alpha1.ReasonMaxHoldExceeded}},
+	} {
+		if got := reasonToRevoke(spec, facts); got != want {
+			t.Errorf("%+v: the reason is %q, want %q", facts, got, want)
+		}
+	}
+}

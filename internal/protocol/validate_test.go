@@ -130,3 +130,38 @@ func TestValidate_HolderAndTokenLimits(t *testing.T) {
 		}
 	}
 }
+
+// As in the API server, only Shared holds must have a slot for each permit, and only on a lock with slots.
+func TestValidate_SlotPerPermit(t *testing.T) {
+	spec := v1alpha1.DistLockSpec{Slots: []string{"red", "blue"}}
+	red := []v1alpha1.HeldSlot{{Name: "red", Owner: "a"}}
+	shared := []v1alpha1.Hold{{Owner: "a", Mode: v1alpha1.Shared, Permits: 1, FencingToken: 1}}
+	exclusive := []v1alpha1.Hold{{Owner: "a", Mode: v1alpha1.Exclusive, Permits: 1, FencingToken: 1}}
+	for name, c := range map[string]struct {
+		holds []v1alpha1.Hold
+		slots []v1alpha1.HeldSlot
+		want  error
+	}{
+		"Shared, with its slot":     {holds: shared, slots: red},
+		"Shared, without a slot":    {holds: shared, want: protocol.ErrSlots},
+		"Exclusive, without a slot": {holds: exclusive},
+		"free, with a former slot":  {slots: red},
+	} {
+		status := v1alpha1.DistLockStatus{FencingToken: 1, Holders: c.holds, Slots: c.slots}
+		if err := protocol.Validate(spec, status, status); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+// Only a Job may hold a lock together with a pause.
+func TestValidate_HoldBesidePause(t *testing.T) {
+	pause := v1alpha1.Hold{Owner: "pause", Mode: v1alpha1.Exclusive, FencingToken: 1, Ref: protocol.ClaimRef(protocol.PausePrefix+"ledger", "1")}
+	for ref, want := range map[*v1alpha1.ObjectRef]error{protocol.JobRef("fix", "2"): nil, protocol.ClaimRef("fix", "2"): protocol.ErrNotExclusive} {
+		other := v1alpha1.Hold{Owner: "fix", Mode: v1alpha1.Exclusive, FencingToken: 2, Ref: ref}
+		status := v1alpha1.DistLockStatus{FencingToken: 2, Holders: []v1alpha1.Hold{other, pause}}
+		if err := protocol.Validate(v1alpha1.DistLockSpec{}, status, status); !errors.Is(err, want) {
+			t.Errorf("beside a %s: got %v, want %v", ref.Kind, err, want)
+		}
+	}
+}

@@ -143,3 +143,24 @@ func TestConfirmHasNoHold_LockHasChanged(t *testing.T) {
 		}
 	}
 }
+
+// A holder whose lock is gone has bypassed nothing. A Job that has never held that lock has, and so has any on an existing lock.
+func TestCountsAsIntruder_MissingLock(t *testing.T) {
+	for name, c := range map[string]struct{ lockIsMissing, wasHolder, want bool }{
+		"former holder of a missing lock":   {lockIsMissing: true, wasHolder: true},
+		"never a holder of a missing lock":  {lockIsMissing: true, want: true},
+		"former holder of an existing lock": {wasHolder: true, want: true},
+	} {
+		a := newJobCluster()
+		job := &batchv1.Job{}
+		if c.wasHolder {
+			a.resume(job)
+		}
+		d := &decision{}
+		d.State.Missing = c.lockIsMissing
+		d.Jobs = map[types.UID]*batchv1.Job{"work": job}
+		if got := d.countsAsIntruder("work"); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

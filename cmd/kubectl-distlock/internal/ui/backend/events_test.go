@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/distlock-dev/distlock/internal/protocol"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
+	"github.com/distlock-dev/distlock/internal/testing/virtualtime"
 )
 
 // brokenEvents is a cluster in which only the requests for events fail.
@@ -45,7 +45,7 @@ func TestDetails_OnlyEventsFail(t *testing.T) {
 			return ctx.Err()
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		virtualtime.Run(t, func(t *testing.T) {
 			b := eventfulBoard()
 			b.client = brokenEvents{WithWatch: b.client, fail: fail}
 			d, err := b.Details(t.Context(), "billing", "devices", protocol.JobOwner("smoke", "smoke"))
