@@ -126,3 +126,10 @@ func TestRemember_OtherWorkKeepsItsTurn(t *testing.T) {
 		t.Errorf("the records are %v", s.Status.Done)
 	}
 }
+
+// A lock without spec.remember has had no record to drop.
+func TestMayHaveDropped_WithoutRemember(t *testing.T) {
+	if (protocol.State{}).MayHaveDropped("a@100") {
+		t.Error("the lock may have dropped a record")
+	}
+}

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,5 +100,38 @@ func TestRevoke_SparesJobThatHasSucceeded(t *testing.T) {
 	fixture.Must(t, a.reconciler.jobs.applyHold(t.Context(), d, h))
 	if suspended := *a.jobs["work"].Spec.Suspend; suspended || a.isFailed("work") {
 		t.Errorf("the Job is suspended: %t, or failed: %t", suspended, a.isFailed("work"))
+	}
+}
+
+// A Job that has reached a limit is told whether that is its hub's. Only the lock's own limit leaves a mark for the alert.
+func TestFailureMessage_WhoseLimit(t *testing.T) {
+	hub := &v1alpha1.Hub{Name: "main"}
+	for name, c := range map[string]struct {
+		hub                *v1alpha1.Hub
+		reason             v1alpha1.RevokeReason
+		namesHub, isMarked bool
+	}{
+		"the lock's":             {reason: v1alpha1.RevokedAtMaxHold, isMarked: true},
+		"the member's":           {hub: hub, reason: v1alpha1.RevokedAtMaxHold, isMarked: true},
+		"the hub's":              {hub: hub, reason: v1alpha1.RevokedAtHubMaxHold, namesHub: true},
+		"a yield, without a hub": {reason: v1alpha1.RevokedForYield},
+	} {
+		d := &decision{Stored: &v1alpha1.DistLock{Spec: v1alpha1.DistLockSpec{Hub: c.hub}}}
+		h := v1alpha1.Hold{RevokeTime: new(metav1.NowMicro()), RevokeReason: c.reason}
+		if message := failureMessage(d, h, v1alpha1.ReasonMaxHoldExceeded); strings.HasSuffix(message, "in its hub") != c.namesHub {
+			t.Errorf("%s: the message is %q", name, message)
+		}
+		if isMarked := len(markMaxHold(d, h)) > 0; isMarked != c.isMarked {
+			t.Errorf("%s: the Job is marked: %t, want %t", name, isMarked, c.isMarked)
+		}
+	}
+}
+
+// A position is never before its earliest time, although the estimate of the API server's clock can be.
+func TestEndOfQueue_NotBeforeEarliest(t *testing.T) {
+	a := newJobCluster()
+	earliest := a.now.Add(2 * time.Second)
+	if got, want := a.reconciler.jobs.endOfQueue(t.Context(), a.key, earliest), earliest.UTC().Format(metav1.RFC3339Micro); got != want {
+		t.Errorf("the position is %s, want %s", got, want)
 	}
 }
