@@ -59,3 +59,52 @@ func TestCollectionDelay_NoTimeout(t *testing.T) {
 		t.Errorf("got %s, want the longest delay", got)
 	}
 }
+
+// While a pause holds one of its locks, a request queues only for that lock, even if it is in another queue. A waiting pause does
+// not have that effect.
+func TestNextToCollect_DuringPause(t *testing.T) {
+	var mutex v1alpha1.DistLockSpec
+	r := multiLockRequest("job")
+	held := lockWith(mutex, holdOf(requestOf(jobNaming("", "holder", 0))))
+	joined, awaitedByPause := held, held
+	joined.Status.Queue = []v1alpha1.Waiter{r.Waiter}
+	awaitedByPause.Status.Queue = []v1alpha1.Waiter{pauseRequest("fix").Waiter}
+	for name, c := range map[string]struct {
+		locks []protocol.State
+		want  int
+	}{
+		"the other lock is held":   {locks: []protocol.State{held, pausedLock(mutex)}, want: 1},
+		"it is in the other queue": {locks: []protocol.State{joined, pausedLock(mutex)}, want: 1},
+		"the pause is waiting":     {locks: []protocol.State{joined, awaitedByPause}, want: 0},
+	} {
+		if got := multiLockFacts(r, c.locks...).NextToCollect(); got != c.want {
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// A request gives up a partial hold if a pause is waiting for that lock, or holds another. It keeps the hold while a pause is only
+// waiting for the other.
+func TestCollection_PartialHoldBesidePause(t *testing.T) {
+	var mutex v1alpha1.DistLockSpec
+	r := multiLockRequest("job")
+	awaitedByPause := func(s protocol.State) protocol.State {
+		s.Status.Queue = []v1alpha1.Waiter{pauseRequest("fix").Waiter}
+		return s
+	}
+	collected, held := lockWith(mutex, holdOf(r)), lockWith(mutex, holdOf(requestOf(jobNaming("", "holder", 0))))
+	for name, c := range map[string]struct {
+		locks   []protocol.State
+		givesUp bool
+	}{
+		"a pause holds the other lock":  {locks: []protocol.State{collected, pausedLock(mutex)}, givesUp: true},
+		"a pause awaits the other lock": {locks: []protocol.State{collected, awaitedByPause(held)}},
+		"a pause awaits this lock":      {locks: []protocol.State{awaitedByPause(collected), held}, givesUp: true},
+	} {
+		facts := multiLockFacts(r, c.locks...)
+		facts.Collects = true
+		if got := facts.CanAdvance(); got != c.givesUp {
+			t.Errorf("%s: got %t, want %t", name, got, c.givesUp)
+		}
+	}
+}

@@ -34,13 +34,11 @@ func (s State) PauseOrder(requests []Request) (o PauseOrder) {
 
 // StoredPauseOrder returns the order under the pauses in the lock's status, for reports.
 func (s State) StoredPauseOrder() PauseOrder {
-	var pauses []Request
-	for _, w := range s.Status.Queue {
-		if IsPauseWaiter(w) {
-			pauses = append(pauses, Request{Waiter: w})
-		}
+	stored := make([]Request, len(s.Status.Queue))
+	for i, w := range s.Status.Queue {
+		stored[i].Waiter = w
 	}
-	return s.PauseOrder(pauses)
+	return s.PauseOrder(stored)
 }
 
 // MovesAhead reports whether a request names one of the pauses.

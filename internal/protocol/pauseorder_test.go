@@ -193,3 +193,28 @@ func TestSplitGroup_Table(t *testing.T) {
 		}
 	}
 }
+
+// The order lists each pause once. A pause that holds the lock counts even if its request was not read.
+func TestPauseOrder_ListsEachPause(t *testing.T) {
+	fix, restore := pauseRequest("fix"), pauseRequest("restore")
+	s := pausedLock(v1alpha1.DistLockSpec{})
+	s.Status.Queue = []v1alpha1.Waiter{restore.Waiter, requestOf(jobNaming("", "waiter", 0)).Waiter}
+	for name, order := range map[string]protocol.PauseOrder{
+		"from the requests": s.PauseOrder([]protocol.Request{restore, fix}),
+		"from the status":   s.StoredPauseOrder(),
+	} {
+		if want := []string{fix.Ref.Name, restore.Ref.Name}; !slices.Equal(order.Pauses, want) {
+			t.Errorf("%s: got %v, want %v", name, order.Pauses, want)
+		}
+	}
+}
+
+// A claim that has only the name of a pause keeps its position.
+func TestPauseOrder_ClaimNamedLikePause(t *testing.T) {
+	claim := &v1alpha1.LockClaim{ObjectMeta: metav1.ObjectMeta{Name: protocol.PauseName("a", "late"), CreationTimestamp: metav1.NewTime(noon.Add(time.Minute))}}
+	requests := []protocol.Request{requestOf(jobNaming("", "earlier", 0)), protocol.ClaimRequest(v1alpha1.DistLockSpec{}, claim)}
+	_, e := protocol.Decide(lockWith(v1alpha1.DistLockSpec{}), protocol.Observed{Requests: requests}, noon)
+	if got := grantedNames(e); !slices.Equal(got, []string{"earlier"}) {
+		t.Errorf("granted %v", got)
+	}
+}

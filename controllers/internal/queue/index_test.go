@@ -329,3 +329,15 @@ func TestQueue_GrantedClaimHasNoPosition(t *testing.T) {
 		t.Errorf("got position %d of %d, want 0 of 1", position, total)
 	}
 }
+
+// Only the waiters that name a pause are returned for it, or a paused lock would read its whole queue in each reconcile.
+func TestWaitingDuring_OnlyNamingWaiters(t *testing.T) {
+	if got := NewIndex().WaitingDuring(nightly, "fix"); got != nil {
+		t.Errorf("an unknown lock has %v", got)
+	}
+	hotfix := waiter("hotfix", 2, 2)
+	hotfix.DuringPause = "fix"
+	if got := indexWith(waiter("plain", 1, 1), hotfix).WaitingDuring(nightly, "fix"); len(got) != 1 || got[0].UID != hotfix.UID {
+		t.Errorf("got %v", got)
+	}
+}
