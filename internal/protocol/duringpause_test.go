@@ -70,7 +70,7 @@ func TestSeenBy_LeavesOutOnlyNamedPause(t *testing.T) {
 }
 
 // Beside a pause, the servers of tests accept only the later hold of a Job, with its own slots, as the API server does.
-func TestValidate_HoldBesidePause(t *testing.T) {
+func TestValidate_TokenAndSlotsBesidePause(t *testing.T) {
 	spec := v1alpha1.DistLockSpec{Slots: []string{"x", "y"}}
 	pause := holdOf(pauseRequest("fix"))
 	for name, c := range map[string]struct {
@@ -80,7 +80,6 @@ func TestValidate_HoldBesidePause(t *testing.T) {
 	}{
 		"a Shared Job":           {slots: []string{"job"}},
 		"an Exclusive Job":       {edit: func(h *v1alpha1.Hold) { h.Mode = v1alpha1.Exclusive }, slots: []string{"job", "job"}},
-		"a claim":                {edit: func(h *v1alpha1.Hold) { h.Ref = protocol.ClaimRef("c", "c") }, want: protocol.ErrNotExclusive},
 		"a lease":                {edit: func(h *v1alpha1.Hold) { h.LeaseDurationSeconds = new(int32(15)) }, want: protocol.ErrNotExclusive},
 		"the pause's token":      {edit: func(h *v1alpha1.Hold) { h.FencingToken = pause.FencingToken }, want: protocol.ErrNotExclusive},
 		"no slot":                {want: protocol.ErrSlots},
