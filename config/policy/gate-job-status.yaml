@@ -1,12 +1,4 @@
-# Removes the condition Suspended=False in the write that would store it, so that a resumed Job looks like one that was never
-# suspended. Argo CD reports a Job with that condition as Healthy, which would complete a hook that is still running. The Job
-# controller never adds the condition back as False.
-#
-# Also fails a work queue that was cut short. A Job without completions gets no further pod once one has succeeded, so Kubernetes
-# would complete it without the work of the pods that its suspension has interrupted. The controller cannot decide this, because
-# the success can come just after it has suspended the Job.
-#
-# A failure is ignored, because an unavailable webhook must not block the Job controller.
+# Generated from policies/gate/job-status.yaml by make manifests. Do not edit.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
@@ -26,43 +18,55 @@ spec:
       scope: "*"
   matchConditions:
   - name: gated
-    expression: > # generated: gated
-      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
-  # The controller clears startTime before it resumes a Job. If it is set, the API server needs the condition to allow a change.
-  #
-  # A suspended work queue was cut short if a pod is still terminating, or if it had more pods than have succeeded. If an earlier
-  # write has acknowledged the suspension, the interrupted pods may be gone from the status, so the parallelism stands for them.
+    expression: |-
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?"distlock.dev/gated"].hasValue())
   - name: resumed-or-cut-short
-    expression: >
-      [object.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && (
-        !object.spec.?suspend.orValue(false)
-        ? !oldObject.?status.?startTime.hasValue() && all.exists(c, c.type == 'Suspended' && c.status == 'False')
-        : !has(object.spec.completions)
-          && all.exists(c, c.type == 'SuccessCriteriaMet' && c.?reason.orValue('') == 'CompletionsReached')
-          && [oldObject.?status.?conditions.orValue([])].exists(old, old.size() <= 1024
-            && !old.exists(c, c.type == 'SuccessCriteriaMet')
-            && [object.status.?succeeded.orValue(0) + object.status.?uncountedTerminatedPods.?succeeded.orValue([]).size()].exists(successes,
-              object.status.?terminating.orValue(0) > 0
-              || successes < oldObject.?status.?active.orValue(0) + oldObject.?status.?terminating.orValue(0)
-                + oldObject.?status.?succeeded.orValue(0) + oldObject.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size()
-              || successes < object.spec.?parallelism.orValue(1) && old.exists(c, c.type == 'Suspended' && c.status == 'True')))))
+    expression: |-
+      [object.?status.?conditions.orValue([])].exists(
+        all,
+        all.size() <= 1024
+        && (
+            !object.spec.?suspend.orValue(false)
+            ? (!oldObject.?status.?startTime.hasValue() && all.exists(c, c.type == "Suspended" && c.status == "False"))
+            : (
+                !has(object.spec.completions)
+                && all.exists(c, c.type == "SuccessCriteriaMet" && c.?reason.orValue("") == "CompletionsReached")
+                && [oldObject.?status.?conditions.orValue([])].exists(
+                    old,
+                    old.size() <= 1024
+                    && !(old.exists(c, c.type == "SuccessCriteriaMet"))
+                    && [
+                        object.status.?succeeded.orValue(0)
+                        + object.status.?uncountedTerminatedPods.?succeeded.orValue([]).size()].exists(
+                        successes,
+                        object.status.?terminating.orValue(0) > 0
+                        || successes < oldObject.?status.?active.orValue(0)
+                          + oldObject.?status.?terminating.orValue(0)
+                          + oldObject.?status.?succeeded.orValue(0)
+                          + oldObject.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size()
+                        || successes < object.spec.?parallelism.orValue(1)
+                          && old.exists(c, c.type == "Suspended" && c.status == "True"))))))
   variables:
   - name: isResumed
-    expression: "!object.spec.?suspend.orValue(false)"
-  # The path of the condition to change.
+    expression: |-
+      !object.spec.?suspend.orValue(false)
   - name: path
-    expression: >
-      '/status/conditions/'
-      + string(object.status.conditions.map(c, string(c.type)).indexOf(variables.isResumed ? 'Suspended' : 'SuccessCriteriaMet'))
+    expression: |-
+      "/status/conditions/"
+      + string(
+          object.status.conditions.map(c, string(c.type)).indexOf(variables.isResumed ? "Suspended" : "SuccessCriteriaMet"))
   mutations:
   - patchType: JSONPatch
     jsonPatch:
-      expression: >
-        variables.isResumed ? [JSONPatch{op: 'remove', path: variables.path}]
-        : [JSONPatch{op: 'add', path: variables.path + '/type', value: 'FailureTarget'},
-           JSONPatch{op: 'add', path: variables.path + '/reason', value: 'Revoked'},
-           JSONPatch{op: 'add', path: variables.path + '/message',
-             value: 'DistLock has interrupted this Job. It has no spec.completions and one of its pods has succeeded, so Kubernetes cannot restart the others'}]
+      expression: |-
+        variables.isResumed
+        ? [JSONPatch{op: "remove", path: variables.path}]
+        : [
+            JSONPatch{op: "add", path: variables.path + "/type", value: "FailureTarget"},
+            JSONPatch{op: "add", path: variables.path + "/reason", value: "Revoked"},
+            JSONPatch{
+              op: "add", path: variables.path + "/message",
+              value: "DistLock has interrupted this Job. It has no spec.completions and one of its pods has succeeded, so Kubernetes cannot restart the others"}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

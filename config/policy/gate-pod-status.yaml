@@ -1,13 +1,4 @@
-# Marks an evicted or deleted pod as Failed even if it exits with code 0. By default, Kubernetes counts such a pod as failed and
-# retries it. With the gate's podReplacementPolicy it would count as succeeded, and complete unfinished work. The phase changes
-# only when the kubelet reports termination, so the replacement cannot overlap the pod.
-#
-# Work that ends before the deletion counts, even if sidecars are still terminating. The policy then removes its own annotation
-# from the pod, so the order of the two writes decides, and no clocks are compared. The kubelet stops a pod without deleting it,
-# and says so only in the last write. For run-once work, the annotation therefore becomes ByKubelet instead.
-#
-# A failure is ignored, so that an unavailable webhook does not block node drains. For run-once work, distlock-guard-pods then
-# rejects the write, and the kubelet retries it.
+# Generated from policies/gate/pod-status.yaml by make manifests. Do not edit.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
@@ -27,30 +18,43 @@ spec:
       scope: "*"
   matchConditions:
   - name: gated
-    expression: > # generated: gated
-      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    expression: |-
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?"distlock.dev/gated"].hasValue())
   - name: interrupted-or-finished
-    expression: > # generated: interrupted-or-finished
-      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded'
-      && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
-        retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
-        || retry != 'BestEffort' && [object.status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c,
-          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
-      || object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp)
-      && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort']
-      && object.status.?containerStatuses.orValue([]).size() <= 4096
-      && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
-      && !object.spec.containers.exists(c, has(c.restartPolicy))
+    expression: |-
+      object.?status.?phase.orValue("") == "Succeeded"
+        && oldObject != null
+        && oldObject.?status.?phase.orValue("") != "Succeeded"
+        && oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].optMap(
+            retry,
+            retry != "ByKubelet" && has(oldObject.metadata.deletionTimestamp)
+            || retry != "BestEffort"
+              && [object.status.?conditions.orValue([])].exists(
+                  all,
+                  all.size() > 1024
+                  || all.exists(
+                      c, c.type == "DisruptionTarget" && c.status == "True" && c.?reason.orValue("") == "TerminationByKubelet"))).orValue(false)
+      || object.?status.?phase.orValue("") == "Running"
+        && !has(oldObject.metadata.deletionTimestamp)
+        && object.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("") in ["Always", "BestEffort"]
+        && object.status.?containerStatuses.orValue([]).size() <= 4096
+        && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
+        && !(object.spec.containers.exists(c, has(c.restartPolicy)))
   mutations:
   - patchType: JSONPatch
     jsonPatch:
-      expression: >
-        object.status.phase == 'Running' ? (object.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'Always'
-          ? [JSONPatch{op: 'add', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted', value: 'ByKubelet'}]
-          : [JSONPatch{op: 'remove', path: '/metadata/annotations/gate.distlock.dev~1retry-interrupted'}])
-        : [JSONPatch{op: 'add', path: '/status/phase', value: 'Failed'},
-           JSONPatch{op: 'add', path: '/status/reason', value: 'Interrupted'},
-           JSONPatch{op: 'add', path: '/status/message', value: 'The pod was stopped while holding a DistLock, so exit code 0 does not count as success.'}]
+      expression: |-
+        (object.status.phase == "Running")
+        ? (
+            (object.metadata.annotations["gate.distlock.dev/retry-interrupted"] == "Always")
+            ? [JSONPatch{op: "add", path: "/metadata/annotations/gate.distlock.dev~1retry-interrupted", value: "ByKubelet"}]
+            : [JSONPatch{op: "remove", path: "/metadata/annotations/gate.distlock.dev~1retry-interrupted"}])
+        : [
+            JSONPatch{op: "add", path: "/status/phase", value: "Failed"},
+            JSONPatch{op: "add", path: "/status/reason", value: "Interrupted"},
+            JSONPatch{
+              op: "add", path: "/status/message",
+              value: "The pod was stopped while holding a DistLock, so exit code 0 does not count as success."}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -1,5 +1,4 @@
-# In a namespace labeled distlock.dev/guard-holds: "true", a pod can change only its own LockClaims. Ownership is encoded in the
-# name, because a hold refers to its claim by name. Callers outside a pod can delete any claim.
+# Generated from policies/guard/claims.yaml by make manifests. Do not edit.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -17,40 +16,48 @@ spec:
       resources: [lockclaims]
   matchConditions:
   - name: not-the-controller
-    expression: > # generated: not-the-controller
-      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    expression: |-
+      request.userInfo.username != "system:serviceaccount:distlock-system:distlock-controller-manager"
   - name: not-an-overseer
-    expression: >
-      !authorizer.group('distlock.dev').resource('distlocks').namespace(request.namespace)
-        .name((oldObject == null ? object : oldObject).spec.lockName).check('oversee').allowed()
+    expression: |-
+      !authorizer.group("distlock.dev").resource("distlocks").namespace(request.namespace).name(
+        ((oldObject == null) ? object : oldObject).spec.lockName).check("oversee").allowed()
   variables:
   - name: pod
-    expression: request.userInfo.?extra[?'authentication.kubernetes.io/pod-uid'][?0].orValue('')
+    expression: |-
+      request.userInfo.?extra[?"authentication.kubernetes.io/pod-uid"][?0].orValue("")
   - name: claim
-    expression: "oldObject == null ? object : oldObject"
+    expression: |-
+      (oldObject == null) ? object : oldObject
   validations:
-  - expression: variables.pod == '' || variables.claim.metadata.name.endsWith('-' + variables.pod)
-    messageExpression: >
-      'metadata.name: in this namespace, a pod can change only its own LockClaims, whose names end with -' + variables.pod + ', the UID of the pod'
-      + ('distlock.dev/pause-reason' in variables.claim.metadata.?annotations.orValue({}) ? '; to pause or resume a lock, it needs the verb oversee on distlocks' : '')
+  - expression: |-
+      variables.pod == "" || variables.claim.metadata.name.endsWith("-" + variables.pod)
+    messageExpression: |-
+      "metadata.name: in this namespace, a pod can change only its own LockClaims, whose names end with -"
+      + variables.pod
+      + ", the UID of the pod"
+      + (
+          ("distlock.dev/pause-reason" in variables.claim.metadata.?annotations.orValue({}))
+          ? "; to pause or resume a lock, it needs the verb oversee on distlocks"
+          : "")
     reason: Forbidden
-  - expression: variables.pod == '' || variables.claim.spec.?client.orValue(variables.pod).startsWith(variables.pod)
-    messageExpression: >
-      'spec.client: in this namespace, it must begin with ' + variables.pod + ', the UID of the pod, or be omitted'
+  - expression: |-
+      variables.pod == "" || variables.claim.spec.?client.orValue(variables.pod).startsWith(variables.pod)
+    messageExpression: |-
+      "spec.client: in this namespace, it must begin with " + variables.pod + ", the UID of the pod, or be omitted"
     reason: Forbidden
-  # The annotation ends a hold, which guard-holds reserves for the holder's pod.
-  - expression: >
-      variables.pod != '' || object == null || oldObject == null
-      || object.metadata.?annotations[?'distlock.dev/released-token'] == oldObject.metadata.?annotations[?'distlock.dev/released-token']
+  - expression: |-
+      variables.pod != ""
+      || object == null
+      || oldObject == null
+      || object.metadata.?annotations[?"distlock.dev/released-token"] == oldObject.metadata.?annotations[?"distlock.dev/released-token"]
     message: >-
-      metadata.annotations[distlock.dev/released-token]: in this namespace, only the holder's pod can release a hold; changing
-      other holds requires the verb oversee on distlocks
+      metadata.annotations[distlock.dev/released-token]: in this namespace, only the holder's pod can release a hold; changing other holds requires the verb oversee on distlocks
     reason: Forbidden
-  # Outside a pod, the caller could not renew the hold and would lose it while working.
-  - expression: variables.pod != '' || oldObject != null || !has(object.spec.leaseDurationSeconds)
+  - expression: |-
+      variables.pod != "" || oldObject != null || !has(object.spec.leaseDurationSeconds)
     message: >-
-      spec.leaseDurationSeconds: in this namespace, only a pod can renew a hold; omit the field, as kubectl distlock acquire
-      does, or run the client in a pod
+      spec.leaseDurationSeconds: in this namespace, only a pod can renew a hold; omit the field, as kubectl distlock acquire does, or run the client in a pod
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,5 +1,4 @@
-# A status write can also change a Job's metadata. This policy protects a gated Job's request and label from that. Other Jobs'
-# status writes are too frequent to check, so kubectl distlock doctor reports a lock that one of them has added.
+# Generated from policies/guard/job-status.yaml by make manifests. Do not edit.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -15,37 +14,89 @@ spec:
       resources: [jobs/status]
   matchConditions:
   - name: gated
-    expression: > # generated: gated
-      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    expression: |-
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?"distlock.dev/gated"].hasValue())
   - name: unfinished-and-metadata-changes
-    expression: >
-      (object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels)
-      && ![oldObject.?status.?conditions.orValue([])].exists(all, all.size() <= 1024 && all.exists(c, c.type in ['Complete', 'Failed'] && c.status == 'True'))
+    expression: |-
+      (
+          object.metadata.?annotations != oldObject.metadata.?annotations
+          || object.metadata.?labels != oldObject.metadata.?labels)
+      && !(
+          [oldObject.?status.?conditions.orValue([])].exists(
+            all, all.size() <= 1024 && all.exists(c, c.type in ["Complete", "Failed"] && c.status == "True")))
   variables:
   - name: knownKeys
-    expression: > # generated: known-keys
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'distlock.dev/during-pause', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/during-pause', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'cronjob.distlock.dev/overrides.during-pause', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/helm-hook', 'gate.distlock.dev/resumed-at', 'gate.distlock.dev/own-once', 'gate.distlock.dev/scheduled-time', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/max-exec-time-seconds', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    expression: |-
+      [
+        "distlock.dev/lock", "distlock.dev/mode", "distlock.dev/permits", "distlock.dev/ahead", "distlock.dev/wait-timeout",
+        "distlock.dev/if-held", "distlock.dev/once", "distlock.dev/supersede", "distlock.dev/supersede-running",
+        "distlock.dev/if-outdated", "distlock.dev/during-pause", "cronjob.distlock.dev/lock", "cronjob.distlock.dev/mode",
+        "cronjob.distlock.dev/permits", "cronjob.distlock.dev/ahead", "cronjob.distlock.dev/wait-timeout",
+        "cronjob.distlock.dev/if-held", "cronjob.distlock.dev/once", "cronjob.distlock.dev/supersede",
+        "cronjob.distlock.dev/supersede-running", "cronjob.distlock.dev/if-outdated", "cronjob.distlock.dev/during-pause",
+        "cronjob.distlock.dev/overrides.lock", "cronjob.distlock.dev/overrides.mode",
+        "cronjob.distlock.dev/overrides.permits", "cronjob.distlock.dev/overrides.ahead",
+        "cronjob.distlock.dev/overrides.wait-timeout", "cronjob.distlock.dev/overrides.if-held",
+        "cronjob.distlock.dev/overrides.once", "cronjob.distlock.dev/overrides.supersede",
+        "cronjob.distlock.dev/overrides.supersede-running", "cronjob.distlock.dev/overrides.if-outdated",
+        "cronjob.distlock.dev/overrides.during-pause", "distlock.dev/gated", "distlock.dev/fencing-token",
+        "distlock.dev/slot", "distlock.dev/queued-at", "distlock.dev/queue-order", "distlock.dev/sequence",
+        "distlock.dev/rejected", "distlock.dev/revoked-token", "gate.distlock.dev/retry-interrupted",
+        "gate.distlock.dev/bypasses-kueue", "gate.distlock.dev/waiting", "gate.distlock.dev/max-hold-exceeded",
+        "gate.distlock.dev/yielded", "gate.distlock.dev/first-granted", "gate.distlock.dev/yield-cause",
+        "gate.distlock.dev/outdated", "gate.distlock.dev/lost-pod", "gate.distlock.dev/earlier-pods",
+        "gate.distlock.dev/touched", "gate.distlock.dev/helm-hook", "gate.distlock.dev/resumed-at",
+        "gate.distlock.dev/own-once", "gate.distlock.dev/scheduled-time", "gate.distlock.dev/applied",
+        "gate.distlock.dev/overridden", "gate.distlock.dev/promoted", "gate.distlock.dev/queue",
+        "gate.distlock.dev/replaced-lock", "gate.distlock.dev/respelled", "gate.distlock.dev/suspension-ignored",
+        "batch.kubernetes.io/controller-uid", "controller-uid", "cronjob.kubernetes.io/instantiate",
+        "jobset.sigs.k8s.io/jobset-name", "kueue.x-k8s.io/max-exec-time-seconds", "kueue.x-k8s.io/priority-class",
+        "kueue.x-k8s.io/queue-name"]
   - name: changed
-    expression: >
-      [{'at': dyn('metadata.annotations'), 'old': dyn(oldObject.metadata.?annotations.orValue({})), 'new': dyn(object.metadata.?annotations.orValue({}))},
-       {'at': dyn('metadata.labels'), 'old': dyn(oldObject.metadata.?labels.orValue({})), 'new': dyn(object.metadata.?labels.orValue({}))}]
-      .map(m, (m.old.size() > 256 || m.new.size() > 256 ? dyn(variables.knownKeys) : dyn(m.old.map(k, k) + m.new.filter(k, !(k in m.old))))
-        .filter(k, (k.startsWith('distlock.dev/') || k in ['gate.distlock.dev/resumed-at', 'gate.distlock.dev/own-once', 'kueue.x-k8s.io/queue-name', 'jobset.sigs.k8s.io/jobset-name']) && m.old[?k] != m.new[?k])
-        .map(k, m.at + '[' + k + ']')).filter(c, c.size() > 0)
+    expression: |-
+      [
+        {
+          "at": dyn("metadata.annotations"), "old": dyn(oldObject.metadata.?annotations.orValue({})),
+          "new": dyn(object.metadata.?annotations.orValue({}))},
+        {
+          "at": dyn("metadata.labels"), "old": dyn(oldObject.metadata.?labels.orValue({})),
+          "new": dyn(object.metadata.?labels.orValue({}))}].map(
+        m,
+        (
+          (m.old.size() > 256 || m.new.size() > 256)
+          ? dyn(variables.knownKeys)
+          : dyn(m.old.map(k, k) + m.new.filter(k, !(k in m.old)))).filter(
+          k,
+          (
+              k.startsWith("distlock.dev/")
+              || k in [
+                  "gate.distlock.dev/resumed-at", "gate.distlock.dev/own-once", "kueue.x-k8s.io/queue-name",
+                  "jobset.sigs.k8s.io/jobset-name"])
+          && m.old[?k] != m.new[?k]).map(k, m.at + "[" + k + "]")).filter(c, c.size() > 0)
   - name: changesRerun
-    expression: > # generated: changes-rerun
-      [[oldObject, object].map(o, o.metadata.?annotations[?'cronjob.kubernetes.io/instantiate'].orValue('') != 'manual' ? ''
-        : o.metadata.annotations[?'batch.kubernetes.io/cronjob-scheduled-timestamp'].orValue(''))].exists(times, times[0] != times[1])
+    expression: |-
+      [
+        [oldObject, object].map(
+          o,
+          (o.metadata.?annotations[?"cronjob.kubernetes.io/instantiate"].orValue("") != "manual")
+          ? ""
+          : o.metadata.annotations[?"batch.kubernetes.io/cronjob-scheduled-timestamp"].orValue(""))].exists(times, times[0] != times[1])
   validations:
-  - expression: variables.changed.size() == 0
-    messageExpression: >
-      variables.changed.map(c, c.join(', ')).join(', ') + ': cannot be changed while the Job is waiting or running; recreate the Job'
-      + ', after deleting it and its pods: kubectl delete -n ' + request.namespace + ' job ' + request.name + ' --cascade=foreground'
+  - expression: |-
+      variables.changed.size() == 0
+    messageExpression: |-
+      variables.changed.map(c, c.join(", ")).join(", ")
+      + ": cannot be changed while the Job is waiting or running; recreate the Job"
+      + ", after deleting it and its pods: kubectl delete -n "
+      + request.namespace
+      + " job "
+      + request.name
+      + " --cascade=foreground"
     reason: Forbidden
-  - expression: "!variables.changesRerun"
+  - expression: |-
+      !variables.changesRerun
     message: >-
-      metadata.annotations[batch.kubernetes.io/cronjob-scheduled-timestamp]: makes a manual run the rerun of that time, so neither it
-      nor cronjob.kubernetes.io/instantiate can be changed while the Job is waiting or running; recreate the Job
+      metadata.annotations[batch.kubernetes.io/cronjob-scheduled-timestamp]: makes a manual run the rerun of that time, so neither it nor cronjob.kubernetes.io/instantiate can be changed while the Job is waiting or running; recreate the Job
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

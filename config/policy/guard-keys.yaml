@@ -1,4 +1,4 @@
-# Restricts the controller's permission to create, update and delete locks to per-key locks, such as orders.4711 owned by orders.
+# Generated from policies/guard/keys.yaml by make manifests. Do not edit.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -14,16 +14,21 @@ spec:
       resources: [distlocks]
   matchConditions:
   - name: the-controller
-    expression: > # generated: the-controller
-      request.userInfo.username == 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    expression: |-
+      request.userInfo.username == "system:serviceaccount:distlock-system:distlock-controller-manager"
   variables:
   - name: metadata
-    expression: "request.operation == 'CREATE' ? object.metadata : oldObject.metadata"
+    expression: |-
+      (request.operation == "CREATE") ? object.metadata : oldObject.metadata
   validations:
-  - expression: >
-      variables.metadata.?ownerReferences.orValue([]).exists(o,
-        o.apiVersion.startsWith('distlock.dev/') && o.kind == 'DistLock' && o.?controller.orValue(false)
-        && variables.metadata.name.startsWith(o.name + '.') && !variables.metadata.name.substring(size(o.name) + 1).contains('.'))
+  - expression: |-
+      variables.metadata.?ownerReferences.orValue([]).exists(
+        o,
+        o.apiVersion.startsWith("distlock.dev/")
+        && o.kind == "DistLock"
+        && o.?controller.orValue(false)
+        && variables.metadata.name.startsWith(o.name + ".")
+        && !variables.metadata.name.substring(size(o.name) + 1).contains("."))
     message: >-
       DistLock creates, updates and deletes only per-key locks, which are owned by a lock with spec.perKey
     reason: Forbidden

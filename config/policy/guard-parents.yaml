@@ -1,14 +1,4 @@
-# A key that its parent owns has its parent's settings. An edit would be lost when the controller next updates the key, or
-# deletes it as idle. So would the settings of a manifest, even if they equal the parent's for now. A manifest with the owner is
-# an export, which declares no settings of its own.
-#
-# A copy of a key's manifest also has the owner, and would lose its own settings in the same way. So only the controller
-# and the plugin's import can create an owned key. The API server names the plugin's field manager after its user agent. A copy can
-# come with its original's managedFields, but the owner reference then passes to the copy's creator.
-#
-# A parent is never granted, so a lock that is in use cannot become one.
-#
-# All rejections are Forbidden. After Invalid, a forced apply would delete and recreate the lock.
+# Generated from policies/guard/parents.yaml by make manifests. Do not edit.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -24,54 +14,93 @@ spec:
       resources: [distlocks]
   matchConditions:
   - name: not-the-controller
-    expression: > # generated: not-the-controller
-      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
+    expression: |-
+      request.userInfo.username != "system:serviceaccount:distlock-system:distlock-controller-manager"
   - name: not-an-import
-    expression: >
-      request.operation == 'UPDATE' || ![dyn(object).metadata.?managedFields.orValue([])].exists(all, all.size() <= 1024 && all.exists(m,
-        m.?manager.orValue('') == 'kubectl-distlock' && m.?fieldsV1[?'f:metadata'][?'f:ownerReferences'].hasValue()))
+    expression: |-
+      request.operation == "UPDATE"
+      || !(
+          [dyn(object).metadata.?managedFields.orValue([])].exists(
+            all,
+            all.size() <= 1024
+            && all.exists(
+                m, m.?manager.orValue("") == "kubectl-distlock" && m.?fieldsV1[?"f:metadata"][?"f:ownerReferences"].hasValue())))
   variables:
   - name: name
-    expression: string(dyn(object).metadata.name)
+    expression: |-
+      string(dyn(object).metadata.name)
   - name: parents
-    expression: >
-      dyn(object).metadata.?ownerReferences.orValue([]).filter(o, o.kind == 'DistLock' && o.?controller.orValue(false)
-        && variables.name.startsWith(o.name + '.') && !variables.name.substring(size(o.name) + 1).contains('.'))
-  # For the old and the new version: the client-side manifest and the server-side appliers that give the lock settings, but no owner.
+    expression: |-
+      dyn(object).metadata.?ownerReferences.orValue([]).filter(
+        o,
+        o.kind == "DistLock"
+        && o.?controller.orValue(false)
+        && variables.name.startsWith(o.name + ".")
+        && !variables.name.substring(size(o.name) + 1).contains("."))
   - name: manifests
-    expression: >
-      [dyn(oldObject), dyn(object)].map(l,
-        [string(l.metadata.?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue(''))]
-          .filter(manifest, manifest.contains('"spec":{"') && !manifest.contains('"ownerReferences":['))
-        + l.metadata.?managedFields.orValue([]).filter(m, m.operation == 'Apply' && m.?fieldsV1[?'f:spec'].orValue({}).size() > 0
-          && !m.?fieldsV1[?'f:metadata'][?'f:ownerReferences'].hasValue()).map(m, string(m.manager)))
+    expression: |-
+      [dyn(oldObject), dyn(object)].map(
+        l,
+        [
+            string(l.metadata.?annotations[?"kubectl.kubernetes.io/last-applied-configuration"].orValue(""))].filter(
+            manifest, manifest.contains("\"spec\":{\"") && !manifest.contains("\"ownerReferences\":["))
+        + l.metadata.?managedFields.orValue([]).filter(
+            m,
+            m.operation == "Apply"
+            && m.?fieldsV1[?"f:spec"].orValue({}).size() > 0
+            && !m.?fieldsV1[?"f:metadata"][?"f:ownerReferences"].hasValue()).map(m, string(m.manager)))
   - name: setsSpec
-    expression: >
-      request.operation == 'UPDATE' && (dyn(object).?spec != dyn(oldObject).?spec || variables.manifests[1].exists(m, !(m in variables.manifests[0])))
+    expression: |-
+      request.operation == "UPDATE"
+      && (dyn(object).?spec != dyn(oldObject).?spec || variables.manifests[1].exists(m, !(m in variables.manifests[0])))
   - name: addsPerKey
-    expression: request.operation == 'UPDATE' && dyn(object).?spec.?perKey.orValue(false) && !dyn(oldObject).?spec.?perKey.orValue(false)
+    expression: |-
+      request.operation == "UPDATE"
+      && dyn(object).?spec.?perKey.orValue(false)
+      && !dyn(oldObject).?spec.?perKey.orValue(false)
   - name: holders
-    expression: dyn(oldObject).?status.?holders.orValue([]).size()
+    expression: |-
+      dyn(oldObject).?status.?holders.orValue([]).size()
   - name: waiters
-    expression: int(dyn(oldObject).?status.?waiting.orValue(0))
+    expression: |-
+      int(dyn(oldObject).?status.?waiting.orValue(0))
   validations:
-  - expression: request.operation != 'CREATE' || variables.parents.size() == 0
-    messageExpression: >
-      'metadata.ownerReferences: ' + variables.name + ' would be a key of DistLock ' + string(variables.parents[0].name)
-      + ', and get its settings. To give this key its own settings, remove metadata.ownerReferences.'
-      + ' To restore an export, use kubectl distlock import'
+  - expression: |-
+      request.operation != "CREATE" || variables.parents.size() == 0
+    messageExpression: |-
+      "metadata.ownerReferences: "
+      + variables.name
+      + " would be a key of DistLock "
+      + string(variables.parents[0].name)
+      + ", and get its settings. To give this key its own settings, remove metadata.ownerReferences."
+      + " To restore an export, use kubectl distlock import"
     reason: Forbidden
-  - expression: variables.parents.size() == 0 || !variables.setsSpec
-    messageExpression: >
-      'spec: ' + variables.name + ' is a key of DistLock ' + string(variables.parents[0].name) + ', and has its settings. To change all keys, edit that lock.'
-      + ' To give this key its own settings, first detach it: kubectl patch -n ' + request.namespace + ' distlock ' + variables.name
-      + ' --type=merge -p \'{"metadata":{"ownerReferences":null}}\''
+  - expression: |-
+      variables.parents.size() == 0 || !variables.setsSpec
+    messageExpression: |-
+      "spec: "
+      + variables.name
+      + " is a key of DistLock "
+      + string(variables.parents[0].name)
+      + ", and has its settings. To change all keys, edit that lock."
+      + " To give this key its own settings, first detach it: kubectl patch -n "
+      + request.namespace
+      + " distlock "
+      + variables.name
+      + " --type=merge -p '{\"metadata\":{\"ownerReferences\":null}}'"
     reason: Forbidden
-  - expression: "!variables.addsPerKey || variables.holders + variables.waiters == 0"
-    messageExpression: >
-      'spec.perKey: true: the lock is in use (holders: ' + string(variables.holders) + ', waiters: ' + string(variables.waiters)
-      + '), and a lock with perKey is never granted. Create a separate lock for the keys, or first stop everything that requests this one.'
-      + ' To see what does: kubectl distlock describe -n ' + request.namespace + ' ' + variables.name
+  - expression: |-
+      !variables.addsPerKey || variables.holders + variables.waiters == 0
+    messageExpression: |-
+      "spec.perKey: true: the lock is in use (holders: "
+      + string(variables.holders)
+      + ", waiters: "
+      + string(variables.waiters)
+      + "), and a lock with perKey is never granted. Create a separate lock for the keys, or first stop everything that requests this one."
+      + " To see what does: kubectl distlock describe -n "
+      + request.namespace
+      + " "
+      + variables.name
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,4 +1,4 @@
-# Protects the labels by which the controller tracks gated pods, and the annotation with their token.
+# Generated from policies/guard/pods.yaml by make manifests. Do not edit.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -14,48 +14,87 @@ spec:
       resources: [pods, pods/status]
   matchConditions:
   - name: gated
-    expression: > # generated: gated
-      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+    expression: |-
+      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?"distlock.dev/gated"].hasValue())
   - name: not-the-controller
-    expression: > # generated: not-the-controller
-      request.userInfo.username != 'system:serviceaccount:distlock-system:distlock-controller-manager'
-  - name: may-be-rejected # skips routine updates
-    expression: >
-      object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
-      || oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('BestEffort') != 'BestEffort'
+    expression: |-
+      request.userInfo.username != "system:serviceaccount:distlock-system:distlock-controller-manager"
+  - name: may-be-rejected
+    expression: |-
+      object.metadata.?annotations != oldObject.metadata.?annotations
+      || object.metadata.?labels != oldObject.metadata.?labels
+      || oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("BestEffort") != "BestEffort"
   variables:
   - name: maps
-    expression: >
-      [{'at': dyn('metadata.annotations'),
-        'old': dyn(oldObject.metadata.?annotations.orValue({})), 'new': dyn(object.metadata.?annotations.orValue({}))},
-       {'at': dyn('metadata.labels'),
-        'old': dyn(oldObject.metadata.?labels.orValue({})), 'new': dyn(object.metadata.?labels.orValue({}))}]
+    expression: |-
+      [
+        {
+          "at": dyn("metadata.annotations"), "old": dyn(oldObject.metadata.?annotations.orValue({})),
+          "new": dyn(object.metadata.?annotations.orValue({}))},
+        {
+          "at": dyn("metadata.labels"), "old": dyn(oldObject.metadata.?labels.orValue({})),
+          "new": dyn(object.metadata.?labels.orValue({}))}]
   - name: knownKeys
-    expression: > # generated: known-keys
-      ['distlock.dev/lock', 'distlock.dev/mode', 'distlock.dev/permits', 'distlock.dev/ahead', 'distlock.dev/wait-timeout', 'distlock.dev/if-held', 'distlock.dev/once', 'distlock.dev/supersede', 'distlock.dev/supersede-running', 'distlock.dev/if-outdated', 'distlock.dev/during-pause', 'cronjob.distlock.dev/lock', 'cronjob.distlock.dev/mode', 'cronjob.distlock.dev/permits', 'cronjob.distlock.dev/ahead', 'cronjob.distlock.dev/wait-timeout', 'cronjob.distlock.dev/if-held', 'cronjob.distlock.dev/once', 'cronjob.distlock.dev/supersede', 'cronjob.distlock.dev/supersede-running', 'cronjob.distlock.dev/if-outdated', 'cronjob.distlock.dev/during-pause', 'cronjob.distlock.dev/overrides.lock', 'cronjob.distlock.dev/overrides.mode', 'cronjob.distlock.dev/overrides.permits', 'cronjob.distlock.dev/overrides.ahead', 'cronjob.distlock.dev/overrides.wait-timeout', 'cronjob.distlock.dev/overrides.if-held', 'cronjob.distlock.dev/overrides.once', 'cronjob.distlock.dev/overrides.supersede', 'cronjob.distlock.dev/overrides.supersede-running', 'cronjob.distlock.dev/overrides.if-outdated', 'cronjob.distlock.dev/overrides.during-pause', 'distlock.dev/gated', 'distlock.dev/fencing-token', 'distlock.dev/slot', 'distlock.dev/queued-at', 'distlock.dev/queue-order', 'distlock.dev/sequence', 'distlock.dev/rejected', 'distlock.dev/revoked-token', 'gate.distlock.dev/retry-interrupted', 'gate.distlock.dev/bypasses-kueue', 'gate.distlock.dev/waiting', 'gate.distlock.dev/max-hold-exceeded', 'gate.distlock.dev/yielded', 'gate.distlock.dev/first-granted', 'gate.distlock.dev/yield-cause', 'gate.distlock.dev/outdated', 'gate.distlock.dev/lost-pod', 'gate.distlock.dev/earlier-pods', 'gate.distlock.dev/touched', 'gate.distlock.dev/helm-hook', 'gate.distlock.dev/resumed-at', 'gate.distlock.dev/own-once', 'gate.distlock.dev/scheduled-time', 'gate.distlock.dev/applied', 'gate.distlock.dev/overridden', 'gate.distlock.dev/promoted', 'gate.distlock.dev/queue', 'gate.distlock.dev/replaced-lock', 'gate.distlock.dev/respelled', 'gate.distlock.dev/suspension-ignored', 'batch.kubernetes.io/controller-uid', 'controller-uid', 'cronjob.kubernetes.io/instantiate', 'jobset.sigs.k8s.io/jobset-name', 'kueue.x-k8s.io/max-exec-time-seconds', 'kueue.x-k8s.io/priority-class', 'kueue.x-k8s.io/queue-name']
+    expression: |-
+      [
+        "distlock.dev/lock", "distlock.dev/mode", "distlock.dev/permits", "distlock.dev/ahead", "distlock.dev/wait-timeout",
+        "distlock.dev/if-held", "distlock.dev/once", "distlock.dev/supersede", "distlock.dev/supersede-running",
+        "distlock.dev/if-outdated", "distlock.dev/during-pause", "cronjob.distlock.dev/lock", "cronjob.distlock.dev/mode",
+        "cronjob.distlock.dev/permits", "cronjob.distlock.dev/ahead", "cronjob.distlock.dev/wait-timeout",
+        "cronjob.distlock.dev/if-held", "cronjob.distlock.dev/once", "cronjob.distlock.dev/supersede",
+        "cronjob.distlock.dev/supersede-running", "cronjob.distlock.dev/if-outdated", "cronjob.distlock.dev/during-pause",
+        "cronjob.distlock.dev/overrides.lock", "cronjob.distlock.dev/overrides.mode",
+        "cronjob.distlock.dev/overrides.permits", "cronjob.distlock.dev/overrides.ahead",
+        "cronjob.distlock.dev/overrides.wait-timeout", "cronjob.distlock.dev/overrides.if-held",
+        "cronjob.distlock.dev/overrides.once", "cronjob.distlock.dev/overrides.supersede",
+        "cronjob.distlock.dev/overrides.supersede-running", "cronjob.distlock.dev/overrides.if-outdated",
+        "cronjob.distlock.dev/overrides.during-pause", "distlock.dev/gated", "distlock.dev/fencing-token",
+        "distlock.dev/slot", "distlock.dev/queued-at", "distlock.dev/queue-order", "distlock.dev/sequence",
+        "distlock.dev/rejected", "distlock.dev/revoked-token", "gate.distlock.dev/retry-interrupted",
+        "gate.distlock.dev/bypasses-kueue", "gate.distlock.dev/waiting", "gate.distlock.dev/max-hold-exceeded",
+        "gate.distlock.dev/yielded", "gate.distlock.dev/first-granted", "gate.distlock.dev/yield-cause",
+        "gate.distlock.dev/outdated", "gate.distlock.dev/lost-pod", "gate.distlock.dev/earlier-pods",
+        "gate.distlock.dev/touched", "gate.distlock.dev/helm-hook", "gate.distlock.dev/resumed-at",
+        "gate.distlock.dev/own-once", "gate.distlock.dev/scheduled-time", "gate.distlock.dev/applied",
+        "gate.distlock.dev/overridden", "gate.distlock.dev/promoted", "gate.distlock.dev/queue",
+        "gate.distlock.dev/replaced-lock", "gate.distlock.dev/respelled", "gate.distlock.dev/suspension-ignored",
+        "batch.kubernetes.io/controller-uid", "controller-uid", "cronjob.kubernetes.io/instantiate",
+        "jobset.sigs.k8s.io/jobset-name", "kueue.x-k8s.io/max-exec-time-seconds", "kueue.x-k8s.io/priority-class",
+        "kueue.x-k8s.io/queue-name"]
   - name: changed
-    expression: >
-      variables.maps.map(m, (m.old.size() > 256 || m.new.size() > 256 ? dyn(variables.knownKeys) : dyn(m.old.map(k, k) + m.new.filter(k, !(k in m.old))))
-        .filter(k, k.startsWith('distlock.dev/') || k in ['batch.kubernetes.io/controller-uid', 'controller-uid'])
-        .filter(k, m.old[?k] != m.new[?k])
-        .map(k, m.at + '[' + k + ']'))
+    expression: |-
+      variables.maps.map(
+        m,
+        (
+          (m.old.size() > 256 || m.new.size() > 256)
+          ? dyn(variables.knownKeys)
+          : dyn(m.old.map(k, k) + m.new.filter(k, !(k in m.old)))).filter(
+          k, k.startsWith("distlock.dev/") || k in ["batch.kubernetes.io/controller-uid", "controller-uid"]).filter(k, m.old[?k] != m.new[?k]).map(k, m.at + "[" + k + "]"))
   - name: interrupted
-    expression: > # generated: interrupted
-      object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded'
-      && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
-        retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
-        || retry != 'BestEffort' && [object.status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c,
-          c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
+    expression: |-
+      object.?status.?phase.orValue("") == "Succeeded"
+      && oldObject != null
+      && oldObject.?status.?phase.orValue("") != "Succeeded"
+      && oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].optMap(
+          retry,
+          retry != "ByKubelet" && has(oldObject.metadata.deletionTimestamp)
+          || retry != "BestEffort"
+            && [object.status.?conditions.orValue([])].exists(
+                all,
+                all.size() > 1024
+                || all.exists(
+                    c, c.type == "DisruptionTarget" && c.status == "True" && c.?reason.orValue("") == "TerminationByKubelet"))).orValue(false)
   validations:
-  - expression: "!variables.interrupted || oldObject.metadata.annotations['gate.distlock.dev/retry-interrupted'] == 'BestEffort'"
+  - expression: |-
+      !variables.interrupted || oldObject.metadata.annotations["gate.distlock.dev/retry-interrupted"] == "BestEffort"
     message: >-
-      status.phase: an interrupted pod with run-once work must not succeed, and the DistLock gate did not mark it as Failed;
-      check that the DistLock controller is running
+      status.phase: an interrupted pod with run-once work must not succeed, and the DistLock gate did not mark it as Failed; check that the DistLock controller is running
     reason: Forbidden
-  - expression: variables.changed.all(c, c.size() == 0)
-    messageExpression: >
-      variables.changed.filter(c, c.size() > 0).map(c, c.join(', ')).join(', ')
-      + ': cannot be changed, because DistLock uses it to track gated pods; to stop the pod, delete it'
+  - expression: |-
+      variables.changed.all(c, c.size() == 0)
+    messageExpression: |-
+      variables.changed.filter(c, c.size() > 0).map(c, c.join(", ")).join(", ")
+      + ": cannot be changed, because DistLock uses it to track gated pods; to stop the pod, delete it"
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

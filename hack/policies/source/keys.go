@@ -1,10 +1,9 @@
-package main
+package source
 
 // A loop in CEL takes quadratic time, because the API server searches a growing stack to track its cost. So no policy
 // iterates over a large map of annotations or labels. It looks up the keys that DistLock knows instead.
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -29,17 +28,12 @@ var foreignKeys = []string{
 	"jobset.sigs.k8s.io/jobset-name", "kueue.x-k8s.io/max-exec-time-seconds", "kueue.x-k8s.io/priority-class", "kueue.x-k8s.io/queue-name",
 }
 
-// knownKeys returns every label and annotation of a Job, CronJob or pod that a policy's loop has to find.
-func knownKeys() []string {
+// KnownKeys returns every label and annotation of a Job, CronJob or pod that a policy's loop has to find.
+func KnownKeys() []string {
 	var copies, overrides []string
 	for _, key := range v1alpha1.RequestAnnotations {
 		copies = append(copies, v1alpha1.CronJobCopyPrefix+key)
 		overrides = append(overrides, v1alpha1.CronJobCopyPrefix+strings.Replace(key, "/", "/overrides.", 1))
 	}
 	return slices.Concat(v1alpha1.RequestAnnotations, copies, overrides, stateKeys, foreignKeys)
-}
-
-// keysOf returns an expression to iterate over instead of the map in a variable. The policy needs the variable knownKeys.
-func keysOf(variable string) string {
-	return fmt.Sprintf("variables.%[1]s.size() <= 256 ? dyn(variables.%[1]s) : dyn(variables.knownKeys.filter(k, k in variables.%[1]s))", variable)
 }

@@ -1,0 +1,176 @@
+# Expressions that several policies share.
+
+# Converts the values of a request to their canonical form, by which they are compared.
+#
+# Input:   variables.typed, a list of {path, key, value}. key is the name of an annotation, and path is passed through.
+# Result:  the same list with canonical values. An invalid value stays invalid, so that validation can report it.
+# Example: the lock 'a, b' becomes 'a,b', the mode 'shared' becomes 'Shared', and the wait-timeout '1d12h' becomes '36h'.
+#
+# v is the trimmed value. A request can name eight locks, so the rest of a longer list stays in one piece.
+canonicalForms: |
+  variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
+    t.key == 'distlock.dev/lock' ? v.split(',', 9).map(name, name.trim()).join(',')
+    : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
+      ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
+    : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
+    // CEL's durations have no days, so convert them. s is the total in seconds.
+    : v.contains('d') && v.matches(durationPattern)
+      ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
+        .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
+    : v)[0]})
+
+# Finds the changes to the request of a gated Job that has never started.
+#
+# This decides whether a forced apply may delete a Job. kubectl apply --force and Flux delete an object whose update is
+# rejected as Invalid. check-request does that if the result is not empty and the new request is valid. guard-jobs rejects
+# other changes to a request as Forbidden, which deletes nothing. So the result must be empty for a Job that may have a pod.
+#
+# Inputs:  object, oldObject and request.
+# Result:  the paths of the request annotations that the update adds, changes or removes.
+# Example: changing a waiting Job's lock from 'legder' to 'ledger' gives ['metadata.annotations[distlock.dev/lock]'].
+#          The same change to a running Job gives [].
+#
+# Only an update of a Job can be a correction, and the controller makes none.
+correctedFields: |
+  oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(controllerUserSuffix) ? []
+  // a has four maps of annotations:
+  //
+  //                       old    new
+  //   the Job             a[0]   a[1]
+  //   its pod template    a[2]   a[3]
+  : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
+    // Nothing is a correction if the Job is not gated, is not suspended, or has ever been given a token,
+    !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
+      // or if its status shows that it has started or ended,
+      || dyn(oldObject).?status.?startTime.hasValue() || [dyn(oldObject).?status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c, c.type != 'Suspended'))
+      // or if the update removes the lock, so that a replacement could run without it.
+      || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
+    : [requestKeys].map(known,
+      // A Job's priority can be changed in place.
+      known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
+      + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
+
+# Lists the environment variables of a gated pod's containers.
+#
+# Input:   variables.lock, the value of the annotation distlock.dev/lock.
+# Result:  a list of EnvVars. It is in reverse order, because each is prepended.
+# Example: the lock 'ledger' gives DISTLOCK_NAME=ledger. The kubelet reads the token and the slot from the pod's annotations.
+podVariables: |
+  [{'name': dyn('DISTLOCK_SLOT'),
+    'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"}})},
+   {'name': dyn('DISTLOCK_FENCING_TOKEN'),
+    'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"}})},
+   {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
+
+# Detects that a pod's work has succeeded before its termination began, although sidecars may still be running.
+#
+# Inputs:  object and oldObject, the pod in a status write. interrupted.cel explains the annotation retry-interrupted.
+# Result:  true if every main container has exited with code 0, and a deletion would still count as an interruption.
+# Example: true when the kubelet reports that the main container has succeeded while a native sidecar is stopping.
+#          False if the pod was deleted before that report.
+workHasFinished: |
+  object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp)
+  && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort']
+  && object.status.?containerStatuses.orValue([]).size() <= 4096
+  && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
+  // A container with its own restartPolicy might run again.
+  && !object.spec.containers.exists(c, has(c.restartPolicy))
+
+# Detects a write that reports the success of a pod that was being terminated.
+#
+# Inputs:  object and oldObject, the pod in a status write. Its annotation retry-interrupted says what interrupts it:
+#
+#            Value        Set for                           A deletion   A termination by the kubelet
+#            Always       run-once work                     yes          yes
+#            ByKubelet    run-once work that has finished   no           yes
+#            BestEffort   other work                        yes          no
+#
+# Result:  true if the phase becomes Succeeded after such an interruption. False without the annotation.
+# Example: true if a node drain evicts a working pod, which handles SIGTERM by exiting with code 0.
+podWasInterrupted: |
+  object.?status.?phase.orValue('') == 'Succeeded' && oldObject != null && oldObject.?status.?phase.orValue('') != 'Succeeded'
+  && oldObject.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].optMap(retry,
+    retry != 'ByKubelet' && has(oldObject.metadata.deletionTimestamp)
+    || retry != 'BestEffort' && [object.status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c,
+      c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
+
+# Detects an update that changes the scheduled time of a rerun, or whether a Job is a rerun.
+#
+# Inputs:  object and oldObject, a Job. A rerun is a manual run with a scheduled time.
+# Result:  true if the two versions are not reruns of the same time, unless neither is a rerun.
+# Example: true if the update adds a scheduled time to a manual run.
+rerunChanges: |
+  [[oldObject, object].map(o, o.metadata.?annotations[?'cronjob.kubernetes.io/instantiate'].orValue('') != 'manual' ? ''
+    : o.metadata.annotations[?'batch.kubernetes.io/cronjob-scheduled-timestamp'].orValue(''))].exists(times, times[0] != times[1])
+
+# True for a Job that comes from the template of a CronJob, on its schedule or manually. A dashboard can create one without an owner,
+# and a restore removes the owner.
+runOfCronJob: |
+  !has(dyn(object).spec.jobTemplate)
+  && (['batch.kubernetes.io/cronjob-scheduled-timestamp', 'cronjob.kubernetes.io/instantiate'].exists(k, dyn(object).metadata.?annotations[?k].hasValue())
+    || dyn(object).spec.?template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].hasValue()
+    || [dyn(object).metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'CronJob')))
+
+# Detects that the copy of a CronJob's request in its pod template is not up to date.
+#
+# Inputs:  object and oldObject.
+# Result:  true if gate-cronjobs would change the CronJob.
+# Example: true if the CronJob's lock is 'ledger', and its pod template lacks cronjob.distlock.dev/lock.
+#
+# own, jobs and pods are the annotations of the CronJob, its jobTemplate and its pod template.
+copiesAreStale: |
+  [object.metadata.?annotations.orValue({})].exists(own, [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(jobs,
+    [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
+      (own.size() + jobs.size() + pods.size() <= 256 || 'distlock.dev/lock' in own || 'distlock.dev/lock' in jobs || 'cronjob.distlock.dev/lock' in pods)
+      // keys has the keys of those three maps, in the same order.
+      && [[own, jobs, pods].map(m, m.size() <= 256 ? dyn(m) : dyn(knownKeys.filter(k, k in m)))].exists(keys,
+        // A copy, or the record of an overridden value, is missing or differs,
+        [keys[0], keys[1]].exists(m, m.exists(k, k.startsWith('distlock.dev/') && k != 'distlock.dev/if-done' && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
+          || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
+            ? optional.of(jobs[?k].orValue('')) : optional.none()))))
+        // or a copy has no original,
+        || keys[2].exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
+        // or the jobTemplate has a copy that an older version made.
+        || oldObject != null && has(object.metadata.managedFields) && object.metadata.managedFields.size() <= 1024
+          && keys[1].exists(k, k.startsWith('distlock.dev/') && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
+            && !object.metadata.managedFields.exists(m,
+              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
+
+# True for a pod that names a lock, and would do its work without it. Servers and Helm tests are exempt, because they often share their
+# annotations with a chart's Jobs. A server has an owner, which tells it from a pod that only has the default restartPolicy.
+# The pods of a Job are decided by their Job.
+unlockedPod: |
+  dyn(object).metadata.?annotations[?'distlock.dev/lock'].hasValue()
+  && !('distlock.dev/fencing-token' in dyn(object).metadata.annotations)
+  && (dyn(object).spec.?restartPolicy.orValue('Always') != 'Always' || !has(dyn(object).metadata.ownerReferences))
+  && !dyn(object).metadata.annotations[?'helm.sh/hook'].orValue('').matches('(?i)(^|,) *test(-success)? *(,|$)')
+  && ![dyn(object).metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'Job' && o.apiVersion == 'batch/v1'))
+
+keysToSearch(entries): |
+  entries.size() <= 256 ? dyn(entries) : dyn(variables.knownKeys.filter(k, k in entries))
+
+misspelledKey(k): |
+  k.matches(lookalikePattern) && k.matches(requestEndingPattern) && !k.startsWith('distlock.dev/')
+
+allAnnotations(o): |
+  [dyn(o).?metadata.?annotations,
+   dyn(o).?spec.?template.?metadata.?annotations,
+   dyn(o).?spec.?jobTemplate.?metadata.?annotations,
+   dyn(o).?spec.?jobTemplate.?spec.?template.?metadata.?annotations]
+
+misspelledFields(o): |
+  [allAnnotations(o).map(m, !m.hasValue() || m.value().size() > 256 ? [] : m.value().filter(k, misspelledKey(k)))]
+  .map(keys, keys[0].map(k, 'metadata.annotations[' + k + ']')
+    + keys[1].map(k, 'spec.template.metadata.annotations[' + k + ']')
+    + keys[2].map(k, 'spec.jobTemplate.metadata.annotations[' + k + ']')
+    + keys[3].map(k, 'spec.jobTemplate.spec.template.metadata.annotations[' + k + ']'))[0]
+
+heldBackValues: |
+  {'prefix': heldBackPrefix, 'byManifest': heldBackByManifest, 'pattern': heldBackPattern}
+
+gatedBeforeOrAfter: |
+  [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
+
+messageForMisspelling: |
+  string(variables.misspelled[0]) + ': is misspelled, so DistLock would ignore it; did you mean '
+  + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?]$'))[?0].orValue('distlock.dev/lock') + '?'
