@@ -1,0 +1,17 @@
+package policydiff
+
+// intendedChange declares how the policies differ from those of the previous release.
+type intendedChange struct {
+	// policies are the names of the changed policies, without the prefix distlock-.
+	policies []string
+	// reason says what users gain.
+	reason string
+	// applies is true for the requests whose outcome may differ. Make it as narrow as the fault that the change fixes. A policy
+	// that reaches further then fails the comparison.
+	applies func(r request) bool
+	// extraCost raises the bounds on the cost of the phases in testdata/phases.yaml, in units of CEL's cost.
+	extraCost map[string]int64
+}
+
+// intendedChanges lists the changes since the previous release. Each release empties it.
+var intendedChanges = []intendedChange{}
