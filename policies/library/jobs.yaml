@@ -1,0 +1,8 @@
+# The state of a Job.
+
+podOf(job): job.spec.template
+isSuspended(job): job.spec.?suspend.orValue(false)
+replacementPolicyOf(job): job.spec.?podReplacementPolicy.orValue('')
+
+# The annotation distlock.dev/rejected also says why a Job is held back. Its value is empty once that Job has been resumed.
+rejectedKey: "'distlock.dev/rejected'"
