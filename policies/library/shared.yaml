@@ -111,31 +111,6 @@ runOfCronJob: |
     || dyn(object).spec.?template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].hasValue()
     || [dyn(object).metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'CronJob')))
 
-# Detects that the copy of a CronJob's request in its pod template is not up to date.
-#
-# Inputs:  object and oldObject.
-# Result:  true if gate-cronjobs would change the CronJob.
-# Example: true if the CronJob's lock is 'ledger', and its pod template lacks cronjob.distlock.dev/lock.
-#
-# own, jobs and pods are the annotations of the CronJob, its jobTemplate and its pod template.
-copiesAreStale: |
-  [object.metadata.?annotations.orValue({})].exists(own, [object.spec.jobTemplate.?metadata.?annotations.orValue({})].exists(jobs,
-    [object.spec.jobTemplate.spec.template.?metadata.?annotations.orValue({})].exists(pods,
-      (own.size() + jobs.size() + pods.size() <= 256 || 'distlock.dev/lock' in own || 'distlock.dev/lock' in jobs || 'cronjob.distlock.dev/lock' in pods)
-      // keys has the keys of those three maps, in the same order.
-      && [[own, jobs, pods].map(m, m.size() <= 256 ? dyn(m) : dyn(knownKeys.filter(k, k in m)))].exists(keys,
-        // A copy, or the record of an overridden value, is missing or differs,
-        [keys[0], keys[1]].exists(m, m.exists(k, k.startsWith('distlock.dev/') && k != 'distlock.dev/if-done' && (pods[?('cronjob.' + k)] != own[?k].or(jobs[?k])
-          || pods[?('cronjob.' + k.replace('/', '/overrides.'))] != (k in own && own[?k] != jobs[?k] && (k in jobs || 'distlock.dev/lock' in jobs)
-            ? optional.of(jobs[?k].orValue('')) : optional.none()))))
-        // or a copy has no original,
-        || keys[2].exists(k, k.startsWith('cronjob.distlock.dev/') && !([own, jobs].exists(m, k.substring(size('cronjob.')).replace('/overrides.', '/') in m)))
-        // or the jobTemplate has a copy that an older version made.
-        || oldObject != null && has(object.metadata.managedFields) && object.metadata.managedFields.size() <= 1024
-          && keys[1].exists(k, k.startsWith('distlock.dev/') && (k in own || 'distlock.dev/lock' in own) && oldObject.metadata.?annotations[?k] == jobs[?k]
-            && !object.metadata.managedFields.exists(m,
-              dyn(m).?fieldsV1[?'f:spec'][?'f:jobTemplate'][?'f:metadata'][?'f:annotations'][?('f:' + k)].hasValue()))))))
-
 # True for a pod that names a lock, and would do its work without it. Servers and Helm tests are exempt, because they often share their
 # annotations with a chart's Jobs. A server has an owner, which tells it from a pod that only has the default restartPolicy.
 # The pods of a Job are decided by their Job.
