@@ -3,6 +3,13 @@
 podOf(job): job.spec.template
 isSuspended(job): job.spec.?suspend.orValue(false)
 replacementPolicyOf(job): job.spec.?podReplacementPolicy.orValue('')
+hasStartTime(job): job.?status.?startTime.hasValue()
+
+jobSetKey: "'jobset.sigs.k8s.io/jobset-name'"
+
+mayHaveStarted(job): |
+  !isSuspended(job) || hasStartTime(job) || hasAnnotation(podOf(job), tokenKey)
 
 # The annotation distlock.dev/rejected also says why a Job is held back. Its value is empty once that Job has been resumed.
 rejectedKey: "'distlock.dev/rejected'"
+meansHeldBackOrResumed(value): value.matches(heldBackPattern)
