@@ -10,6 +10,10 @@ jobSetKey: "'jobset.sigs.k8s.io/jobset-name'"
 mayHaveStarted(job): |
   !isSuspended(job) || hasStartTime(job) || hasAnnotation(podOf(job), tokenKey)
 
+isFinished(job): |
+  isShort(conditionsOf(job))
+  && conditionsOf(job).exists(condition, condition.type in ['Complete', 'Failed'] && condition.status == 'True')
+
 # The annotation distlock.dev/rejected also says why a Job is held back. Its value is empty once that Job has been resumed.
 rejectedKey: "'distlock.dev/rejected'"
 meansHeldBackOrResumed(value): value.matches(heldBackPattern)

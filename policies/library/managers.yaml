@@ -1,13 +1,28 @@
 # Field managers show which tool has written an object. A caller can choose any name, so these must never grant a right.
 
 kubernetesManager: "'kube-controller-manager'"
+pluginManager: "'kubectl-distlock'"
+patchManager: "'kubectl-patch'"
+editManager: "'kubectl-edit'"
+labelManager: "'kubectl-label'"
+annotateManager: "'kubectl-annotate'"
 # This is a part of the name, because Flux and Terraform have their own names for Helm.
 helmManagerPart: "'helm'"
+
+# The field manager that the request names. It is empty for a client that sends none.
+fieldManager: request.options.?fieldManager.orValue('')
+
+# A change by a person, as opposed to applying a manifest.
+isEditedWithKubectl: fieldManager in [patchManager, editManager, labelManager, annotateManager]
+isDeliberate: isEditedWithKubectl || fieldManager == pluginManager
 
 # The parameter "manager" below is an entry of this list.
 managersOf(o): o.metadata.?managedFields.orValue([])
 
 nameOf(manager): manager.?manager.orValue('')
+isApplier(manager): manager.?operation.orValue('') == 'Apply'
+specFieldsOf(manager): dyn(manager).?fieldsV1[?'f:spec'].orValue(dyn({}))
+ownsSpecField(manager, field): dyn(manager).?fieldsV1[?'f:spec'][?field].hasValue()
 
 isWrittenOnlyByKubernetes(o): |
   managersOf(o).size() == 1 && managersOf(o).all(manager, nameOf(manager) == kubernetesManager)
