@@ -23,6 +23,11 @@ nameOf(manager): manager.?manager.orValue('')
 isApplier(manager): manager.?operation.orValue('') == 'Apply'
 specFieldsOf(manager): dyn(manager).?fieldsV1[?'f:spec'].orValue(dyn({}))
 ownsSpecField(manager, field): dyn(manager).?fieldsV1[?'f:spec'][?field].hasValue()
+ownsLabel(manager, field): dyn(manager).?fieldsV1[?'f:metadata'][?'f:labels'][?field].hasValue()
 
 isWrittenOnlyByKubernetes(o): |
   managersOf(o).size() == 1 && managersOf(o).all(manager, nameOf(manager) == kubernetesManager)
+
+# The manifest of a client-side apply, in JSON.
+lastAppliedKey: "'kubectl.kubernetes.io/last-applied-configuration'"
+lastAppliedOf(o): annotation(o, lastAppliedKey)
