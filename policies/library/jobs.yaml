@@ -5,6 +5,8 @@ isSuspended(job): job.spec.?suspend.orValue(false)
 replacementPolicyOf(job): job.spec.?podReplacementPolicy.orValue('')
 hasStartTime(job): job.?status.?startTime.hasValue()
 
+# A Job with these labels is tracked by DistLock, or belongs to a JobSet, whose controller manages spec.suspend.
+jobUIDKeys: "['batch.kubernetes.io/controller-uid', 'controller-uid']"
 jobSetKey: "'jobset.sigs.k8s.io/jobset-name'"
 
 mayHaveStarted(job): |
@@ -16,4 +18,5 @@ isFinished(job): |
 
 # The annotation distlock.dev/rejected also says why a Job is held back. Its value is empty once that Job has been resumed.
 rejectedKey: "'distlock.dev/rejected'"
+isHeldBack(job): annotation(job, rejectedKey).startsWith(heldBackPrefix)
 meansHeldBackOrResumed(value): value.matches(heldBackPattern)

@@ -16,3 +16,8 @@ afterDeletingJob: |
 
 requestIsImmutable: |
   ': cannot be changed while the Job is waiting or running, unlike distlock.dev/ahead; recreate the Job'
+
+resumeAdvice: |
+  'To let it request its lock, run kubectl distlock resume -n ' + request.namespace + ' job/' + request.name
+pauseAdvice: |
+  'To stop it until later, run kubectl distlock pause -n ' + request.namespace + ' job/' + request.name + ' --reason REASON'

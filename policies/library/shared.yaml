@@ -19,37 +19,6 @@ canonicalForms: |
         .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
     : v)[0]})
 
-# Finds the changes to the request of a gated Job that has never started.
-#
-# This decides whether a forced apply may delete a Job. kubectl apply --force and Flux delete an object whose update is
-# rejected as Invalid. check-request does that if the result is not empty and the new request is valid. guard-jobs rejects
-# other changes to a request as Forbidden, which deletes nothing. So the result must be empty for a Job that may have a pod.
-#
-# Inputs:  object, oldObject and request.
-# Result:  the paths of the request annotations that the update adds, changes or removes.
-# Example: changing a waiting Job's lock from 'legder' to 'ledger' gives ['metadata.annotations[distlock.dev/lock]'].
-#          The same change to a running Job gives [].
-#
-# Only an update of a Job can be a correction, and the controller makes none.
-correctedFields: |
-  oldObject == null || request.kind.kind != 'Job' || request.userInfo.username.endsWith(controllerUserSuffix) ? []
-  // a has four maps of annotations:
-  //
-  //                       old    new
-  //   the Job             a[0]   a[1]
-  //   its pod template    a[2]   a[3]
-  : [[dyn(oldObject), dyn(object), dyn(oldObject).spec.template, dyn(object).spec.template].map(o, o.?metadata.?annotations.orValue({}))].map(a,
-    // Nothing is a correction if the Job is not gated, is not suspended, or has ever been given a token,
-    !oldObject.metadata.?labels[?'distlock.dev/gated'].hasValue() || !dyn(oldObject).spec.?suspend.orValue(false) || 'distlock.dev/fencing-token' in a[2]
-      // or if its status shows that it has started or ended,
-      || dyn(oldObject).?status.?startTime.hasValue() || [dyn(oldObject).?status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c, c.type != 'Suspended'))
-      // or if the update removes the lock, so that a replacement could run without it.
-      || !('distlock.dev/lock' in a[1]) || 'distlock.dev/lock' in a[2] && !('distlock.dev/lock' in a[3]) ? []
-    : [requestKeys].map(known,
-      // A Job's priority can be changed in place.
-      known.filter(k, k != 'distlock.dev/ahead' && a[0][?k] != a[1][?k]).map(k, 'metadata.annotations[' + k + ']')
-      + known.filter(k, a[2][?k] != a[3][?k]).map(k, 'spec.template.metadata.annotations[' + k + ']'))[0])[0]
-
 # Lists the environment variables of a gated pod's containers.
 #
 # Input:   variables.lock, the value of the annotation distlock.dev/lock.
