@@ -19,54 +19,56 @@ spec:
   matchConditions:
   - name: gated
     expression: |-
-      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?"distlock.dev/gated"].hasValue())
+      object.?metadata.?labels[?"distlock.dev/gated"].hasValue()
+      || oldObject != null && oldObject.?metadata.?labels[?"distlock.dev/gated"].hasValue()
   - name: resumed-or-cut-short
     expression: |-
-      [object.?status.?conditions.orValue([])].exists(
-        all,
-        all.size() <= 1024
-        && (
-            !object.spec.?suspend.orValue(false)
-            ? (!oldObject.?status.?startTime.hasValue() && all.exists(c, c.type == "Suspended" && c.status == "False"))
-            : (
-                !has(object.spec.completions)
-                && all.exists(c, c.type == "SuccessCriteriaMet" && c.?reason.orValue("") == "CompletionsReached")
-                && [oldObject.?status.?conditions.orValue([])].exists(
-                    old,
-                    old.size() <= 1024
-                    && !(old.exists(c, c.type == "SuccessCriteriaMet"))
-                    && [
-                        object.status.?succeeded.orValue(0)
-                        + object.status.?uncountedTerminatedPods.?succeeded.orValue([]).size()].exists(
-                        successes,
-                        object.status.?terminating.orValue(0) > 0
-                        || successes < oldObject.?status.?active.orValue(0)
-                          + oldObject.?status.?terminating.orValue(0)
-                          + oldObject.?status.?succeeded.orValue(0)
-                          + oldObject.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size()
-                        || successes < object.spec.?parallelism.orValue(1)
-                          && old.exists(c, c.type == "Suspended" && c.status == "True"))))))
-  variables:
-  - name: isResumed
-    expression: |-
-      !object.spec.?suspend.orValue(false)
-  - name: path
-    expression: |-
-      "/status/conditions/"
-      + string(
-          object.status.conditions.map(c, string(c.type)).indexOf(variables.isResumed ? "Suspended" : "SuccessCriteriaMet"))
+      object.?status.?conditions.orValue([]).size() <= 1024
+      && (
+          object.spec.?suspend.orValue(false)
+          ? (
+              !has(object.spec.completions)
+              && object.?status.?conditions.orValue([]).exists(
+                  condition, condition.type == "SuccessCriteriaMet" && condition.?reason.orValue("") == "CompletionsReached")
+              && oldObject.?status.?conditions.orValue([]).size() <= 1024
+              && !(oldObject.?status.?conditions.orValue([]).exists(condition, condition.type == "SuccessCriteriaMet"))
+              && (
+                  object.?status.?terminating.orValue(0) > 0
+                  || object.?status.?succeeded.orValue(0)
+                    + object.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size() < oldObject.?status.?succeeded.orValue(0)
+                    + oldObject.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size()
+                    + (oldObject.?status.?active.orValue(0) + oldObject.?status.?terminating.orValue(0))
+                  || oldObject.?status.?conditions.orValue([]).exists(
+                        condition, condition.type == "Suspended" && condition.status == "True")
+                    && object.?status.?succeeded.orValue(0)
+                      + object.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size() < object.spec.?parallelism.orValue(1)))
+          : (
+              !oldObject.?status.?startTime.hasValue()
+              && object.?status.?conditions.orValue([]).exists(
+                  condition, condition.type == "Suspended" && condition.status == "False")))
   mutations:
   - patchType: JSONPatch
     jsonPatch:
       expression: |-
-        variables.isResumed
-        ? [JSONPatch{op: "remove", path: variables.path}]
-        : [
-            JSONPatch{op: "add", path: variables.path + "/type", value: "FailureTarget"},
-            JSONPatch{op: "add", path: variables.path + "/reason", value: "Revoked"},
+        !object.spec.?suspend.orValue(false)
+        ? [
             JSONPatch{
-              op: "add", path: variables.path + "/message",
-              value: "DistLock has interrupted this Job. It has no spec.completions and one of its pods has succeeded, so Kubernetes cannot restart the others"}]
+              op: "remove",
+              path: "/status/conditions/"
+              + string(object.?status.?conditions.orValue([]).map(condition, string(condition.type)).indexOf("Suspended"))}]
+        : (
+            [
+              "/status/conditions/"
+              + string(
+                  object.?status.?conditions.orValue([]).map(condition, string(condition.type)).indexOf("SuccessCriteriaMet"))].map(
+              path,
+              [
+                JSONPatch{op: "add", path: path + "/type", value: "FailureTarget"},
+                JSONPatch{op: "add", path: path + "/reason", value: "Revoked"},
+                JSONPatch{
+                  op: "add", path: path + "/message",
+                  value: "DistLock has interrupted this Job. It has no spec.completions and one of its pods has succeeded,"
+                  + " so Kubernetes cannot restart the others"}])[0])
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding
