@@ -19,36 +19,42 @@ spec:
   matchConditions:
   - name: gated
     expression: |-
-      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?"distlock.dev/gated"].hasValue())
+      object.?metadata.?labels[?"distlock.dev/gated"].hasValue()
+      || oldObject != null && oldObject.?metadata.?labels[?"distlock.dev/gated"].hasValue()
   - name: interrupted-or-finished
     expression: |-
       object.?status.?phase.orValue("") == "Succeeded"
-        && oldObject != null
         && oldObject.?status.?phase.orValue("") != "Succeeded"
-        && oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].optMap(
-            retry,
-            retry != "ByKubelet" && has(oldObject.metadata.deletionTimestamp)
-            || retry != "BestEffort"
-              && [object.status.?conditions.orValue([])].exists(
-                  all,
-                  all.size() > 1024
-                  || all.exists(
-                      c, c.type == "DisruptionTarget" && c.status == "True" && c.?reason.orValue("") == "TerminationByKubelet"))).orValue(false)
+        && (
+            oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("ByKubelet") != "ByKubelet"
+              && has(oldObject.metadata.deletionTimestamp)
+            || oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("BestEffort") != "BestEffort"
+              && (
+                  !(object.?status.?conditions.orValue([]).size() <= 1024)
+                  || object.?status.?conditions.orValue([]).exists(
+                      condition,
+                      condition.type == "DisruptionTarget"
+                      && condition.status == "True"
+                      && condition.?reason.orValue("") == "TerminationByKubelet")))
       || object.?status.?phase.orValue("") == "Running"
         && !has(oldObject.metadata.deletionTimestamp)
-        && object.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("") in ["Always", "BestEffort"]
+        && object.?metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("") in ["Always", "BestEffort"]
         && object.status.?containerStatuses.orValue([]).size() <= 4096
-        && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
-        && !(object.spec.containers.exists(c, has(c.restartPolicy)))
+        && object.status.?containerStatuses.orValue([]).filter(
+            status, status.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
+        && !(object.spec.containers.exists(container, has(container.restartPolicy)))
   mutations:
   - patchType: JSONPatch
     jsonPatch:
       expression: |-
-        (object.status.phase == "Running")
-        ? (
-            (object.metadata.annotations["gate.distlock.dev/retry-interrupted"] == "Always")
-            ? [JSONPatch{op: "add", path: "/metadata/annotations/gate.distlock.dev~1retry-interrupted", value: "ByKubelet"}]
-            : [JSONPatch{op: "remove", path: "/metadata/annotations/gate.distlock.dev~1retry-interrupted"}])
+        (object.?status.?phase.orValue("") == "Running")
+        ? [
+            (object.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("BestEffort") != "BestEffort")
+            ? JSONPatch{
+                op: "add", path: "/metadata/annotations/" + jsonpatch.escapeKey("gate.distlock.dev/retry-interrupted"),
+                value: "ByKubelet"}
+            : JSONPatch{
+                op: "remove", path: "/metadata/annotations/" + jsonpatch.escapeKey("gate.distlock.dev/retry-interrupted")}]
         : [
             JSONPatch{op: "add", path: "/status/phase", value: "Failed"},
             JSONPatch{op: "add", path: "/status/reason", value: "Interrupted"},

@@ -9,3 +9,20 @@
 # Nothing interrupts a pod without the annotation.
 
 retryKey: "'gate.distlock.dev/retry-interrupted'"
+phaseOf(pod): pod.?status.?phase.orValue('')
+
+# Only such a pod's success is rejected if the gate has not marked it as failed.
+hasRunOnceWork(pod): pod.metadata.?annotations[?retryKey].orValue('BestEffort') != 'BestEffort'
+isInterruptedByDeletion(pod): pod.metadata.?annotations[?retryKey].orValue('ByKubelet') != 'ByKubelet'
+
+mayBeTerminatedByKubelet(pod): |
+  !isShort(conditionsOf(pod))
+  || conditionsOf(pod).exists(condition,
+    condition.type == 'DisruptionTarget' && condition.status == 'True' && condition.?reason.orValue('') == 'TerminationByKubelet')
+
+reportsSuccess: phaseOf(object) == 'Succeeded' && phaseOf(oldObject) != 'Succeeded'
+
+# The write reports the success of an interrupted pod.
+reportsInterruptedSuccess: |
+  reportsSuccess
+  && (isInterruptedByDeletion(oldObject) && isBeingDeleted(oldObject) || hasRunOnceWork(oldObject) && mayBeTerminatedByKubelet(object))

@@ -31,20 +31,6 @@ podVariables: |
     'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"}})},
    {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
 
-# Detects that a pod's work has succeeded before its termination began, although sidecars may still be running.
-#
-# Inputs:  object and oldObject, the pod in a status write. interrupted.cel explains the annotation retry-interrupted.
-# Result:  true if every main container has exited with code 0, and a deletion would still count as an interruption.
-# Example: true when the kubelet reports that the main container has succeeded while a native sidecar is stopping.
-#          False if the pod was deleted before that report.
-workHasFinished: |
-  object.?status.?phase.orValue('') == 'Running' && !has(oldObject.metadata.deletionTimestamp)
-  && object.metadata.?annotations[?'gate.distlock.dev/retry-interrupted'].orValue('') in ['Always', 'BestEffort']
-  && object.status.?containerStatuses.orValue([]).size() <= 4096
-  && object.status.?containerStatuses.orValue([]).filter(c, c.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
-  // A container with its own restartPolicy might run again.
-  && !object.spec.containers.exists(c, has(c.restartPolicy))
-
 # Detects a write that reports the success of a pod that was being terminated.
 #
 # Inputs:  object and oldObject, the pod in a status write. Its annotation retry-interrupted says what interrupts it:
