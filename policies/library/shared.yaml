@@ -19,18 +19,6 @@ canonicalForms: |
         .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
     : v)[0]})
 
-# Lists the environment variables of a gated pod's containers.
-#
-# Input:   variables.lock, the value of the annotation distlock.dev/lock.
-# Result:  a list of EnvVars. It is in reverse order, because each is prepended.
-# Example: the lock 'ledger' gives DISTLOCK_NAME=ledger. The kubelet reads the token and the slot from the pod's annotations.
-podVariables: |
-  [{'name': dyn('DISTLOCK_SLOT'),
-    'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/slot']"}})},
-   {'name': dyn('DISTLOCK_FENCING_TOKEN'),
-    'valueFrom': dyn({'fieldRef': {'apiVersion': 'v1', 'fieldPath': "metadata.annotations['distlock.dev/fencing-token']"}})},
-   {'name': dyn('DISTLOCK_NAME'), 'value': dyn(string(variables.lock))}]
-
 # Detects a write that reports the success of a pod that was being terminated.
 #
 # Inputs:  object and oldObject, the pod in a status write. Its annotation retry-interrupted says what interrupts it:
