@@ -1,24 +1,5 @@
 # Expressions that several policies share.
 
-# Converts the values of a request to their canonical form, by which they are compared.
-#
-# Input:   variables.typed, a list of {path, key, value}. key is the name of an annotation, and path is passed through.
-# Result:  the same list with canonical values. An invalid value stays invalid, so that validation can report it.
-# Example: the lock 'a, b' becomes 'a,b', the mode 'shared' becomes 'Shared', and the wait-timeout '1d12h' becomes '36h'.
-#
-# v is the trimmed value. A request can name eight locks, so the rest of a longer list stays in one piece.
-canonicalForms: |
-  variables.typed.map(t, {'path': string(t.path), 'key': string(t.key), 'value': [string(t.value).trim()].map(v,
-    t.key == 'distlock.dev/lock' ? v.split(',', 9).map(name, name.trim()).join(',')
-    : t.key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done']
-      ? ['Exclusive', 'Shared', 'Wait', 'Skip', 'Run', 'Fail', 'true'].filter(word, word.lowerAscii() == v.lowerAscii())[?0].orValue(v)
-    : !(t.key in ['distlock.dev/ahead', 'distlock.dev/wait-timeout']) ? string(t.value)
-    // CEL's durations have no days, so convert them. s is the total in seconds.
-    : v.contains('d') && v.matches(durationPattern)
-      ? [int(double(v.split('d')[0]) * 86400.0 + 0.5) + duration('0s' + v.split('d')[1]).getSeconds()]
-        .map(s, s % 3600 == 0 ? string(s / 3600) + 'h' : string(s) + 's')[0]
-    : v)[0]})
-
 # Detects a write that reports the success of a pod that was being terminated.
 #
 # Inputs:  object and oldObject, the pod in a status write. Its annotation retry-interrupted says what interrupts it:
