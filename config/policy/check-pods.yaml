@@ -15,25 +15,28 @@ spec:
   matchConditions:
   - name: has-token-or-unlocked
     expression: |-
-      "distlock.dev/fencing-token" in object.metadata.?annotations.orValue({})
+      object.?metadata.?annotations[?"distlock.dev/fencing-token"].hasValue()
         && (
-            "distlock.dev/lock" in object.metadata.annotations || "distlock.dev/gated" in object.metadata.?labels.orValue({}))
-      || dyn(object).metadata.?annotations[?"distlock.dev/lock"].hasValue()
-        && !("distlock.dev/fencing-token" in dyn(object).metadata.annotations)
-        && (dyn(object).spec.?restartPolicy.orValue("Always") != "Always" || !has(dyn(object).metadata.ownerReferences))
-        && !dyn(object).metadata.annotations[?"helm.sh/hook"].orValue("").matches("(?i)(^|,) *test(-success)? *(,|$)")
+            object.?metadata.?annotations[?"distlock.dev/lock"].hasValue()
+            || object.?metadata.?labels[?"distlock.dev/gated"].hasValue())
+      || dyn(object).?metadata.?annotations[?"distlock.dev/lock"].hasValue()
+        && !dyn(object).?metadata.?annotations[?"distlock.dev/fencing-token"].hasValue()
+        && !(dyn(object).spec.?restartPolicy.orValue("Always") == "Always" && has(dyn(object).metadata.ownerReferences))
+        && !dyn(object).?metadata.?annotations[?"helm.sh/hook"].orValue("").matches("(?i)(^|,) *test(-success)? *(,|$)")
         && !(
-            [dyn(object).metadata.?ownerReferences.orValue([])].exists(
-              all, all.size() <= 1024 && all.exists(o, o.kind == "Job" && o.apiVersion == "batch/v1")))
+            dyn(object).metadata.?ownerReferences.orValue([]).size() <= 1024
+            && dyn(object).metadata.?ownerReferences.orValue([]).exists(
+                owner, owner.kind == "Job" && owner.apiVersion == "batch/v1"))
   - name: not-of-a-virtual-cluster
     expression: |-
       !(
-        [object.metadata.?ownerReferences.orValue([])].exists(
-          all, all.size() <= 1024 && all.exists(o, o.kind == "Service" && o.?controller.orValue(false))))
+        object.metadata.?ownerReferences.orValue([]).size() <= 1024
+        && object.metadata.?ownerReferences.orValue([]).exists(
+            owner, owner.kind == "Service" && owner.?controller.orValue(false)))
   variables:
   - name: hasToken
     expression: |-
-      "distlock.dev/fencing-token" in object.metadata.annotations
+      object.?metadata.?annotations[?"distlock.dev/fencing-token"].hasValue()
   validations:
   - expression: |-
       variables.hasToken
@@ -44,17 +47,19 @@ spec:
       !variables.hasToken
       || request.userInfo.username in ["system:serviceaccount:kube-system:job-controller", "system:kube-controller-manager"]
       || object.metadata.?managedFields.orValue([]).size() == 1
-        && object.metadata.managedFields[0].?manager.orValue("") == "kube-controller-manager"
+        && object.metadata.?managedFields.orValue([]).all(
+            manager, manager.?manager.orValue("") == "kube-controller-manager")
     message: >-
       metadata.annotations[distlock.dev/fencing-token]: this is a copy of a gated Job's pod and would run without the lock; restore or recreate the Job instead, which creates new pods when it acquires the lock. With kubectl debug --copy-to, pass --profile=general and --image or --container, and omit --keep-annotations
     reason: Forbidden
   - expression: |-
       !variables.hasToken
-      || object.metadata.annotations[?"gate.distlock.dev/queue"].orValue("") == ""
-      || "kueue.x-k8s.io/managed" in object.metadata.?labels.orValue({})
+      || !(
+          object.?metadata.?annotations[?"gate.distlock.dev/queue"].orValue("") != ""
+          && !object.?metadata.?labels[?"kueue.x-k8s.io/managed"].hasValue())
     messageExpression: |-
       "metadata.labels[kueue.x-k8s.io/queue-name]: the Job names the queue "
-      + strings.quote(object.metadata.annotations["gate.distlock.dev/queue"])
+      + strings.quote(object.?metadata.?annotations[?"gate.distlock.dev/queue"].orValue(""))
       + ", but Kueue did not accept its pod; with distlock.dev/lock, enable the pod integration of Kueue for this namespace,"
       + " without manageJobsWithoutQueueName"
     reason: Forbidden

@@ -35,16 +35,6 @@ runOfCronJob: |
     || dyn(object).spec.?template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].hasValue()
     || [dyn(object).metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'CronJob')))
 
-# True for a pod that names a lock, and would do its work without it. Servers and Helm tests are exempt, because they often share their
-# annotations with a chart's Jobs. A server has an owner, which tells it from a pod that only has the default restartPolicy.
-# The pods of a Job are decided by their Job.
-unlockedPod: |
-  dyn(object).metadata.?annotations[?'distlock.dev/lock'].hasValue()
-  && !('distlock.dev/fencing-token' in dyn(object).metadata.annotations)
-  && (dyn(object).spec.?restartPolicy.orValue('Always') != 'Always' || !has(dyn(object).metadata.ownerReferences))
-  && !dyn(object).metadata.annotations[?'helm.sh/hook'].orValue('').matches('(?i)(^|,) *test(-success)? *(,|$)')
-  && ![dyn(object).metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'Job' && o.apiVersion == 'batch/v1'))
-
 keysToSearch(entries): |
   entries.size() <= 256 ? dyn(entries) : dyn(variables.knownKeys.filter(k, k in entries))
 
