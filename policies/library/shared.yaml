@@ -27,39 +27,11 @@ rerunChanges: |
   [[oldObject, object].map(o, o.metadata.?annotations[?'cronjob.kubernetes.io/instantiate'].orValue('') != 'manual' ? ''
     : o.metadata.annotations[?'batch.kubernetes.io/cronjob-scheduled-timestamp'].orValue(''))].exists(times, times[0] != times[1])
 
-# True for a Job that comes from the template of a CronJob, on its schedule or manually. A dashboard can create one without an owner,
-# and a restore removes the owner.
-runOfCronJob: |
-  !has(dyn(object).spec.jobTemplate)
-  && (['batch.kubernetes.io/cronjob-scheduled-timestamp', 'cronjob.kubernetes.io/instantiate'].exists(k, dyn(object).metadata.?annotations[?k].hasValue())
-    || dyn(object).spec.?template.?metadata.?annotations[?'cronjob.distlock.dev/lock'].hasValue()
-    || [dyn(object).metadata.?ownerReferences.orValue([])].exists(all, all.size() <= 1024 && all.exists(o, o.kind == 'CronJob')))
-
 keysToSearch(entries): |
   entries.size() <= 256 ? dyn(entries) : dyn(variables.knownKeys.filter(k, k in entries))
-
-misspelledKey(k): |
-  k.matches(lookalikePattern) && k.matches(requestEndingPattern) && !k.startsWith('distlock.dev/')
-
-allAnnotations(o): |
-  [dyn(o).?metadata.?annotations,
-   dyn(o).?spec.?template.?metadata.?annotations,
-   dyn(o).?spec.?jobTemplate.?metadata.?annotations,
-   dyn(o).?spec.?jobTemplate.?spec.?template.?metadata.?annotations]
-
-misspelledFields(o): |
-  [allAnnotations(o).map(m, !m.hasValue() || m.value().size() > 256 ? [] : m.value().filter(k, misspelledKey(k)))]
-  .map(keys, keys[0].map(k, 'metadata.annotations[' + k + ']')
-    + keys[1].map(k, 'spec.template.metadata.annotations[' + k + ']')
-    + keys[2].map(k, 'spec.jobTemplate.metadata.annotations[' + k + ']')
-    + keys[3].map(k, 'spec.jobTemplate.spec.template.metadata.annotations[' + k + ']'))[0]
 
 heldBackValues: |
   {'prefix': heldBackPrefix, 'byManifest': heldBackByManifest, 'pattern': heldBackPattern}
 
 gatedBeforeOrAfter: |
   [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?'distlock.dev/gated'].hasValue())
-
-messageForMisspelling: |
-  string(variables.misspelled[0]) + ': is misspelled, so DistLock would ignore it; did you mean '
-  + variables.known.filter(k, variables.misspelled[0].matches('(?i)' + k.split('/')[1] + 's?]$'))[?0].orValue('distlock.dev/lock') + '?'
