@@ -17,12 +17,6 @@ spec:
     expression: |-
       object.metadata.?annotations != oldObject.metadata.?annotations
   variables:
-  - name: annotations
-    expression: |-
-      object.metadata.?annotations.orValue({})
-  - name: annotationsBefore
-    expression: |-
-      oldObject.metadata.?annotations.orValue({})
   - name: knownKeys
     expression: |-
       [
@@ -50,13 +44,19 @@ spec:
         "batch.kubernetes.io/controller-uid", "controller-uid", "cronjob.kubernetes.io/instantiate",
         "jobset.sigs.k8s.io/jobset-name", "kueue.x-k8s.io/max-exec-time-seconds", "kueue.x-k8s.io/priority-class",
         "kueue.x-k8s.io/queue-name"]
+  - name: before
+    expression: |-
+      oldObject.?metadata.?annotations.orValue({})
+  - name: after
+    expression: |-
+      object.?metadata.?annotations.orValue({})
   validations:
   - expression: |-
-      [variables.annotations, variables.annotationsBefore].all(
-        m,
+      [variables.before, variables.after].all(
+        annotations,
         (
-          (m.size() <= 256) ? dyn(m) : dyn(variables.knownKeys)).all(
-          k, !k.startsWith("distlock.dev/") || variables.annotations[?k] == variables.annotationsBefore[?k]))
+          (annotations.size() <= 256) ? dyn(annotations) : dyn(variables.knownKeys.filter(key, key in annotations))).all(
+          key, !key.startsWith("distlock.dev/") || variables.before[?key] == variables.after[?key]))
     message: >-
       metadata.annotations: the distlock.dev/ annotations cannot be changed through cronjobs/status, which would not reach spec.jobTemplate; change them on the CronJob itself
     reason: Forbidden
