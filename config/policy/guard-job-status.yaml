@@ -15,15 +15,17 @@ spec:
   matchConditions:
   - name: gated
     expression: |-
-      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?"distlock.dev/gated"].hasValue())
+      object.?metadata.?labels[?"distlock.dev/gated"].hasValue()
+      || oldObject != null && oldObject.?metadata.?labels[?"distlock.dev/gated"].hasValue()
   - name: unfinished-and-metadata-changes
     expression: |-
       (
           object.metadata.?annotations != oldObject.metadata.?annotations
           || object.metadata.?labels != oldObject.metadata.?labels)
       && !(
-          [oldObject.?status.?conditions.orValue([])].exists(
-            all, all.size() <= 1024 && all.exists(c, c.type in ["Complete", "Failed"] && c.status == "True")))
+          oldObject.?status.?conditions.orValue([]).size() <= 1024
+          && oldObject.?status.?conditions.orValue([]).exists(
+              condition, condition.type in ["Complete", "Failed"] && condition.status == "True"))
   variables:
   - name: knownKeys
     expression: |-
@@ -52,49 +54,51 @@ spec:
         "batch.kubernetes.io/controller-uid", "controller-uid", "cronjob.kubernetes.io/instantiate",
         "jobset.sigs.k8s.io/jobset-name", "kueue.x-k8s.io/max-exec-time-seconds", "kueue.x-k8s.io/priority-class",
         "kueue.x-k8s.io/queue-name"]
-  - name: changed
+  - name: changedFields
     expression: |-
       [
         {
-          "at": dyn("metadata.annotations"), "old": dyn(oldObject.metadata.?annotations.orValue({})),
-          "new": dyn(object.metadata.?annotations.orValue({}))},
+          "path": dyn("metadata.annotations"), "before": dyn(oldObject.?metadata.?annotations.orValue({})),
+          "after": dyn(object.?metadata.?annotations.orValue({}))},
         {
-          "at": dyn("metadata.labels"), "old": dyn(oldObject.metadata.?labels.orValue({})),
-          "new": dyn(object.metadata.?labels.orValue({}))}].map(
-        m,
+          "path": dyn("metadata.labels"), "before": dyn(oldObject.?metadata.?labels.orValue({})),
+          "after": dyn(object.?metadata.?labels.orValue({}))}].map(
+        update,
         (
-          (m.old.size() > 256 || m.new.size() > 256)
-          ? dyn(variables.knownKeys)
-          : dyn(m.old.map(k, k) + m.new.filter(k, !(k in m.old)))).filter(
-          k,
-          (
-              k.startsWith("distlock.dev/")
-              || k in [
-                  "gate.distlock.dev/resumed-at", "gate.distlock.dev/own-once", "kueue.x-k8s.io/queue-name",
-                  "jobset.sigs.k8s.io/jobset-name"])
-          && m.old[?k] != m.new[?k]).map(k, m.at + "[" + k + "]")).filter(c, c.size() > 0)
-  - name: changesRerun
-    expression: |-
-      [
-        [oldObject, object].map(
-          o,
-          (o.metadata.?annotations[?"cronjob.kubernetes.io/instantiate"].orValue("") != "manual")
-          ? ""
-          : o.metadata.annotations[?"batch.kubernetes.io/cronjob-scheduled-timestamp"].orValue(""))].exists(times, times[0] != times[1])
+          (update.before == update.after)
+          ? []
+          : (
+              (
+                (update.before.size() <= 256 && update.after.size() <= 256)
+                ? dyn(update.before.map(key, key) + update.after.filter(key, !(key in update.before)))
+                : dyn(variables.knownKeys)).filter(key, update.before[?key] != update.after[?key]))).filter(
+          key,
+          key.startsWith("distlock.dev/")
+          || key in [
+              "gate.distlock.dev/resumed-at", "gate.distlock.dev/own-once", "kueue.x-k8s.io/queue-name",
+              "jobset.sigs.k8s.io/jobset-name"]).map(key, update.path + "[" + key + "]"))
   validations:
   - expression: |-
-      variables.changed.size() == 0
+      variables.changedFields.all(fields, fields.size() == 0)
     messageExpression: |-
-      variables.changed.map(c, c.join(", ")).join(", ")
+      variables.changedFields.filter(fields, fields.size() > 0).map(fields, fields.join(", ")).join(", ")
       + ": cannot be changed while the Job is waiting or running; recreate the Job"
-      + ", after deleting it and its pods: kubectl delete -n "
-      + request.namespace
-      + " job "
-      + request.name
-      + " --cascade=foreground"
+      + (
+          ", after deleting it and its pods: kubectl delete -n "
+          + request.namespace
+          + " job "
+          + request.name
+          + " --cascade=foreground")
     reason: Forbidden
   - expression: |-
-      !variables.changesRerun
+      !(
+        (
+          (oldObject.?metadata.?annotations[?"cronjob.kubernetes.io/instantiate"].orValue("") == "manual")
+          ? oldObject.?metadata.?annotations[?"batch.kubernetes.io/cronjob-scheduled-timestamp"].orValue("")
+          : "") != (
+          (object.?metadata.?annotations[?"cronjob.kubernetes.io/instantiate"].orValue("") == "manual")
+          ? object.?metadata.?annotations[?"batch.kubernetes.io/cronjob-scheduled-timestamp"].orValue("")
+          : ""))
     message: >-
       metadata.annotations[batch.kubernetes.io/cronjob-scheduled-timestamp]: makes a manual run the rerun of that time, so neither it nor cronjob.kubernetes.io/instantiate can be changed while the Job is waiting or running; recreate the Job
     reason: Forbidden

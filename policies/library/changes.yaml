@@ -8,6 +8,9 @@ metadataUpdates: |
   [mapUpdate('metadata.annotations', annotationsOf(oldObject), annotationsOf(object)),
    mapUpdate('metadata.labels', labelsOf(oldObject), labelsOf(object))]
 
+changesMetadata: |
+  object.metadata.?annotations != oldObject.metadata.?annotations || object.metadata.?labels != oldObject.metadata.?labels
+
 # A policy that uses this declares the variable knownKeys.
 keysOfEither(before, after): |
   isSmall(before) && isSmall(after)

@@ -18,15 +18,6 @@ podWasInterrupted: |
     || retry != 'BestEffort' && [object.status.?conditions.orValue([])].exists(all, all.size() > 1024 || all.exists(c,
       c.type == 'DisruptionTarget' && c.status == 'True' && c.?reason.orValue('') == 'TerminationByKubelet'))).orValue(false)
 
-# Detects an update that changes the scheduled time of a rerun, or whether a Job is a rerun.
-#
-# Inputs:  object and oldObject, a Job. A rerun is a manual run with a scheduled time.
-# Result:  true if the two versions are not reruns of the same time, unless neither is a rerun.
-# Example: true if the update adds a scheduled time to a manual run.
-rerunChanges: |
-  [[oldObject, object].map(o, o.metadata.?annotations[?'cronjob.kubernetes.io/instantiate'].orValue('') != 'manual' ? ''
-    : o.metadata.annotations[?'batch.kubernetes.io/cronjob-scheduled-timestamp'].orValue(''))].exists(times, times[0] != times[1])
-
 keysToSearch(entries): |
   entries.size() <= 256 ? dyn(entries) : dyn(variables.knownKeys.filter(k, k in entries))
 
