@@ -23,12 +23,12 @@ spec:
   validations:
   - expression: |-
       variables.metadata.?ownerReferences.orValue([]).exists(
-        o,
-        o.apiVersion.startsWith("distlock.dev/")
-        && o.kind == "DistLock"
-        && o.?controller.orValue(false)
-        && variables.metadata.name.startsWith(o.name + ".")
-        && !variables.metadata.name.substring(size(o.name) + 1).contains("."))
+        owner,
+        owner.apiVersion.startsWith("distlock.dev/")
+        && owner.kind == "DistLock"
+        && owner.?controller.orValue(false)
+        && variables.metadata.name.startsWith(owner.name + ".")
+        && !variables.metadata.name.substring(size(owner.name) + 1).contains("."))
     message: >-
       DistLock creates, updates and deletes only per-key locks, which are owned by a lock with spec.perKey
     reason: Forbidden
