@@ -2,6 +2,8 @@
 
 holdersOf(lock): lock.?status.?holders.orValue([])
 recordsOf(lock): lock.?status.?done.orValue([])
+isParent(lock): lock.?spec.?perKey.orValue(false)
+hasHub(lock): lock.?spec.?hub.hasValue()
 
 isOwningLock(owner): owner.kind == 'DistLock' && isController(owner)
 
