@@ -25,7 +25,7 @@ spec:
   variables:
   - name: lock
     expression: |-
-      (oldObject.spec.lockName.contains("/") ? [] : [string(request.namespace)]) + oldObject.spec.lockName.split("/", 2)
+      string(oldObject.spec.lockName)
   validations:
   - expression: |-
       has(namespaceObject.metadata.deletionTimestamp)
@@ -33,9 +33,9 @@ spec:
     messageExpression: |-
       "this LockClaim holds its lock for a member cluster, whose work would overlap the next holder; revoke the hold and wait, because"
       + " the member then removes the claim: kubectl distlock revoke -n "
-      + string(variables.lock[0])
+      + (variables.lock.contains("/") ? (variables.lock.substring(0, variables.lock.indexOf("/"))) : request.namespace)
       + " "
-      + string(variables.lock[1])
+      + variables.lock.substring(variables.lock.indexOf("/") + 1)
       + " "
       + string(oldObject.metadata.name)
       + ". Delete the revoked claim only if the member is lost, and its pods have stopped"
