@@ -20,11 +20,11 @@ spec:
     expression: |-
       request.operation == "UPDATE"
       || !(
-          [dyn(object).metadata.?managedFields.orValue([])].exists(
-            all,
-            all.size() <= 1024
-            && all.exists(
-                m, m.?manager.orValue("") == "kubectl-distlock" && m.?fieldsV1[?"f:metadata"][?"f:ownerReferences"].hasValue())))
+          dyn(object).metadata.?managedFields.orValue([]).size() <= 1024
+          && dyn(object).metadata.?managedFields.orValue([]).exists(
+              manager,
+              manager.?manager.orValue("") == "kubectl-distlock"
+              && dyn(manager).?fieldsV1[?"f:metadata"][?"f:ownerReferences"].hasValue()))
   variables:
   - name: name
     expression: |-
@@ -32,27 +32,47 @@ spec:
   - name: parents
     expression: |-
       dyn(object).metadata.?ownerReferences.orValue([]).filter(
-        o,
-        o.kind == "DistLock"
-        && o.?controller.orValue(false)
-        && variables.name.startsWith(o.name + ".")
-        && !variables.name.substring(size(o.name) + 1).contains("."))
-  - name: manifests
+        owner,
+        owner.kind == "DistLock"
+        && owner.?controller.orValue(false)
+        && variables.name.startsWith(owner.name + ".")
+        && !variables.name.substring(size(owner.name) + 1).contains("."))
+  - name: storedManifests
     expression: |-
-      [dyn(oldObject), dyn(object)].map(
-        l,
-        [
-            string(l.metadata.?annotations[?"kubectl.kubernetes.io/last-applied-configuration"].orValue(""))].filter(
-            manifest, manifest.contains("\"spec\":{\"") && !manifest.contains("\"ownerReferences\":["))
-        + l.metadata.?managedFields.orValue([]).filter(
-            m,
-            m.operation == "Apply"
-            && m.?fieldsV1[?"f:spec"].orValue({}).size() > 0
-            && !m.?fieldsV1[?"f:metadata"][?"f:ownerReferences"].hasValue()).map(m, string(m.manager)))
+      (
+          (
+              dyn(oldObject).?metadata.?annotations[
+                  ?"kubectl.kubernetes.io/last-applied-configuration"].orValue("").contains("\"spec\":{\"")
+              && !dyn(oldObject).?metadata.?annotations[
+                  ?"kubectl.kubernetes.io/last-applied-configuration"].orValue("").contains("\"ownerReferences\":["))
+          ? [string(dyn(oldObject).?metadata.?annotations[?"kubectl.kubernetes.io/last-applied-configuration"].orValue(""))]
+          : [])
+      + dyn(oldObject).metadata.?managedFields.orValue([]).filter(
+          manager,
+          manager.?operation.orValue("") == "Apply"
+          && dyn(manager).?fieldsV1[?"f:spec"].orValue(dyn({})).size() > 0
+          && !dyn(manager).?fieldsV1[?"f:metadata"][?"f:ownerReferences"].hasValue()).map(manager, string(manager.?manager.orValue("")))
   - name: setsSpec
     expression: |-
       request.operation == "UPDATE"
-      && (dyn(object).?spec != dyn(oldObject).?spec || variables.manifests[1].exists(m, !(m in variables.manifests[0])))
+      && (
+          dyn(object).?spec != dyn(oldObject).?spec
+          || (
+              (
+                  (
+                      dyn(object).?metadata.?annotations[
+                          ?"kubectl.kubernetes.io/last-applied-configuration"].orValue("").contains("\"spec\":{\"")
+                      && !dyn(object).?metadata.?annotations[
+                          ?"kubectl.kubernetes.io/last-applied-configuration"].orValue("").contains("\"ownerReferences\":["))
+                  ? [
+                      string(
+                        dyn(object).?metadata.?annotations[?"kubectl.kubernetes.io/last-applied-configuration"].orValue(""))]
+                  : [])
+              + dyn(object).metadata.?managedFields.orValue([]).filter(
+                  manager,
+                  manager.?operation.orValue("") == "Apply"
+                  && dyn(manager).?fieldsV1[?"f:spec"].orValue(dyn({})).size() > 0
+                  && !dyn(manager).?fieldsV1[?"f:metadata"][?"f:ownerReferences"].hasValue()).map(manager, string(manager.?manager.orValue("")))).exists(manifest, !(manifest in variables.storedManifests)))
   - name: addsPerKey
     expression: |-
       request.operation == "UPDATE"

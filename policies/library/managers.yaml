@@ -24,6 +24,7 @@ isApplier(manager): manager.?operation.orValue('') == 'Apply'
 specFieldsOf(manager): dyn(manager).?fieldsV1[?'f:spec'].orValue(dyn({}))
 ownsSpecField(manager, field): dyn(manager).?fieldsV1[?'f:spec'][?field].hasValue()
 ownsLabel(manager, field): dyn(manager).?fieldsV1[?'f:metadata'][?'f:labels'][?field].hasValue()
+ownsOwners(manager): dyn(manager).?fieldsV1[?'f:metadata'][?'f:ownerReferences'].hasValue()
 
 isWrittenOnlyByKubernetes(o): |
   managersOf(o).size() == 1 && managersOf(o).all(manager, nameOf(manager) == kubernetesManager)
