@@ -15,7 +15,8 @@ spec:
   matchConditions:
   - name: gated
     expression: |-
-      [dyn(object), dyn(oldObject)].exists(o, o != null && o.metadata.?labels[?"distlock.dev/gated"].hasValue())
+      object.?metadata.?labels[?"distlock.dev/gated"].hasValue()
+      || oldObject != null && oldObject.?metadata.?labels[?"distlock.dev/gated"].hasValue()
   - name: not-the-controller
     expression: |-
       request.userInfo.username != "system:serviceaccount:distlock-system:distlock-controller-manager"
@@ -25,15 +26,6 @@ spec:
       || object.metadata.?labels != oldObject.metadata.?labels
       || oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("BestEffort") != "BestEffort"
   variables:
-  - name: maps
-    expression: |-
-      [
-        {
-          "at": dyn("metadata.annotations"), "old": dyn(oldObject.metadata.?annotations.orValue({})),
-          "new": dyn(object.metadata.?annotations.orValue({}))},
-        {
-          "at": dyn("metadata.labels"), "old": dyn(oldObject.metadata.?labels.orValue({})),
-          "new": dyn(object.metadata.?labels.orValue({}))}]
   - name: knownKeys
     expression: |-
       [
@@ -61,39 +53,49 @@ spec:
         "batch.kubernetes.io/controller-uid", "controller-uid", "cronjob.kubernetes.io/instantiate",
         "jobset.sigs.k8s.io/jobset-name", "kueue.x-k8s.io/max-exec-time-seconds", "kueue.x-k8s.io/priority-class",
         "kueue.x-k8s.io/queue-name"]
-  - name: changed
+  - name: changedFields
     expression: |-
-      variables.maps.map(
-        m,
+      [
+        {
+          "path": dyn("metadata.annotations"), "before": dyn(oldObject.?metadata.?annotations.orValue({})),
+          "after": dyn(object.?metadata.?annotations.orValue({}))},
+        {
+          "path": dyn("metadata.labels"), "before": dyn(oldObject.?metadata.?labels.orValue({})),
+          "after": dyn(object.?metadata.?labels.orValue({}))}].map(
+        update,
         (
-          (m.old.size() > 256 || m.new.size() > 256)
-          ? dyn(variables.knownKeys)
-          : dyn(m.old.map(k, k) + m.new.filter(k, !(k in m.old)))).filter(
-          k, k.startsWith("distlock.dev/") || k in ["batch.kubernetes.io/controller-uid", "controller-uid"]).filter(k, m.old[?k] != m.new[?k]).map(k, m.at + "[" + k + "]"))
-  - name: interrupted
-    expression: |-
-      object.?status.?phase.orValue("") == "Succeeded"
-      && oldObject != null
-      && oldObject.?status.?phase.orValue("") != "Succeeded"
-      && oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].optMap(
-          retry,
-          retry != "ByKubelet" && has(oldObject.metadata.deletionTimestamp)
-          || retry != "BestEffort"
-            && [object.status.?conditions.orValue([])].exists(
-                all,
-                all.size() > 1024
-                || all.exists(
-                    c, c.type == "DisruptionTarget" && c.status == "True" && c.?reason.orValue("") == "TerminationByKubelet"))).orValue(false)
+          (update.before == update.after)
+          ? []
+          : (
+              (
+                (update.before.size() <= 256 && update.after.size() <= 256)
+                ? dyn(update.before.map(key, key) + update.after.filter(key, !(key in update.before)))
+                : dyn(variables.knownKeys)).filter(key, update.before[?key] != update.after[?key]))).filter(
+          key, key.startsWith("distlock.dev/") || key in ["batch.kubernetes.io/controller-uid", "controller-uid"]).map(key, update.path + "[" + key + "]"))
   validations:
   - expression: |-
-      !variables.interrupted || oldObject.metadata.annotations["gate.distlock.dev/retry-interrupted"] == "BestEffort"
+      !(oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("BestEffort") != "BestEffort")
+      || !(
+          object.?status.?phase.orValue("") == "Succeeded"
+          && oldObject.?status.?phase.orValue("") != "Succeeded"
+          && (
+              oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("ByKubelet") != "ByKubelet"
+                && has(oldObject.metadata.deletionTimestamp)
+              || oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("BestEffort") != "BestEffort"
+                && (
+                    !(object.?status.?conditions.orValue([]).size() <= 1024)
+                    || object.?status.?conditions.orValue([]).exists(
+                        condition,
+                        condition.type == "DisruptionTarget"
+                        && condition.status == "True"
+                        && condition.?reason.orValue("") == "TerminationByKubelet"))))
     message: >-
       status.phase: an interrupted pod with run-once work must not succeed, and the DistLock gate did not mark it as Failed; check that the DistLock controller is running
     reason: Forbidden
   - expression: |-
-      variables.changed.all(c, c.size() == 0)
+      variables.changedFields.all(fields, fields.size() == 0)
     messageExpression: |-
-      variables.changed.filter(c, c.size() > 0).map(c, c.join(", ")).join(", ")
+      variables.changedFields.filter(fields, fields.size() > 0).map(fields, fields.join(", ")).join(", ")
       + ": cannot be changed, because DistLock uses it to track gated pods; to stop the pod, delete it"
     reason: Forbidden
 ---
