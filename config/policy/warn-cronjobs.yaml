@@ -15,11 +15,12 @@ spec:
   matchConditions:
   - name: annotated
     expression: |-
-      (
-        (oldObject == null) ? [dyn(object)] : [dyn(object), dyn(oldObject)]).exists(
-        o,
-        "distlock.dev/lock" in o.metadata.?annotations.orValue({})
-        || "distlock.dev/lock" in o.spec.jobTemplate.?metadata.?annotations.orValue({}))
+      object.?metadata.?annotations[?"distlock.dev/lock"].hasValue()
+      || object.spec.jobTemplate.?metadata.?annotations[?"distlock.dev/lock"].hasValue()
+      || oldObject != null
+        && (
+            oldObject.?metadata.?annotations[?"distlock.dev/lock"].hasValue()
+            || oldObject.spec.jobTemplate.?metadata.?annotations[?"distlock.dev/lock"].hasValue())
   variables:
   - name: own
     expression: |-
@@ -56,17 +57,17 @@ spec:
         "kueue.x-k8s.io/queue-name"]
   - name: ownKeys
     expression: |-
-      (variables.own.size() <= 256) ? dyn(variables.own) : dyn(variables.knownKeys.filter(k, k in variables.own))
+      (variables.own.size() <= 256) ? dyn(variables.own) : dyn(variables.knownKeys.filter(key, key in variables.own))
   - name: jobKeys
     expression: |-
-      (variables.jobs.size() <= 256) ? dyn(variables.jobs) : dyn(variables.knownKeys.filter(k, k in variables.jobs))
+      (variables.jobs.size() <= 256) ? dyn(variables.jobs) : dyn(variables.knownKeys.filter(key, key in variables.jobs))
   - name: lock
     expression: |-
       variables.own[?"distlock.dev/lock"].or(variables.jobs[?"distlock.dev/lock"]).orValue("")
   - name: locksBefore
     expression: |-
-      oldObject.metadata.?annotations[?"distlock.dev/lock"].or(
-        oldObject.spec.jobTemplate.?metadata.?annotations[?"distlock.dev/lock"]).orValue("").split(",", 9).map(l, l.trim())
+      oldObject.?metadata.?annotations.orValue({})[?"distlock.dev/lock"].or(
+        oldObject.spec.jobTemplate.?metadata.?annotations.orValue({})[?"distlock.dev/lock"]).orValue("").split(",", 8 + 1).map(name, name.trim())
   - name: conflicts
     expression: |-
       variables.ownKeys.filter(
@@ -109,7 +110,7 @@ spec:
       variables.lock == ""
       || oldObject == null
       || oldObject.?status.?active.orValue([]).size() == 0
-      || variables.lock.split(",", 9).all(l, l.trim() in variables.locksBefore)
+      || variables.lock.split(",", 8 + 1).map(name, name.trim()).all(lock, lock in variables.locksBefore)
     messageExpression: |-
       "status.active: Job "
       + oldObject.status.active[0].name

@@ -1,8 +1,5 @@
 # Expressions that several policies share.
 
-keysToSearch(entries): |
-  entries.size() <= 256 ? dyn(entries) : dyn(variables.knownKeys.filter(k, k in entries))
-
 heldBackValues: |
   {'prefix': heldBackPrefix, 'byManifest': heldBackByManifest, 'pattern': heldBackPattern}
 
