@@ -17,9 +17,6 @@ spec:
     expression: |-
       request.userInfo.username != "system:serviceaccount:distlock-system:distlock-controller-manager"
   variables:
-  - name: durationPattern
-    expression: |-
-      "^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$"
   - name: losesTokens
     expression: |-
       request.operation == "DELETE" && !dyn(oldObject).?spec.?hub.hasValue()
@@ -31,7 +28,8 @@ spec:
       int(dyn(oldObject).?status.?fencingToken.orValue(0))
   - name: parents
     expression: |-
-      dyn(oldObject).metadata.?ownerReferences.orValue([]).filter(o, o.kind == "DistLock" && o.?controller.orValue(false))
+      dyn(oldObject).metadata.?ownerReferences.orValue([]).filter(
+        owner, owner.kind == "DistLock" && owner.?controller.orValue(false))
   validations:
   - expression: |-
       !variables.losesTokens || !variables.hasKeys
@@ -90,7 +88,11 @@ spec:
   - expression: |-
       request.operation == "DELETE"
       || dyn(object).metadata.?annotations[?"distlock.dev/alert-after"].optMap(
-          after, after == "never" || after.matches("[1-9]") && after.matches(variables.durationPattern)).orValue(true)
+          after,
+          after == "never"
+          || after.matches("[1-9]")
+            && after.matches(
+                "^([0-9]{1,3}(?:[.][0-9]{1,3})?d)?([0-9]{1,5}(?:[.][0-9]{1,3})?h)?([0-9]{1,6}(?:[.][0-9]{1,3})?m)?([0-9]{1,9}(?:[.][0-9]{1,3})?s)?([0-9]{1,9}ms)?$")).orValue(true)
     messageExpression: |-
       "metadata.annotations[distlock.dev/alert-after]: "
       + strings.quote(string(dyn(object).metadata.annotations["distlock.dev/alert-after"]))
