@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/yaml"
 
+	"github.com/distlock-dev/distlock/hack/policies/source"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -68,8 +69,9 @@ func TestExamples_SameChangesInLargeMaps(t *testing.T) {
 	}
 }
 
+// crowded omits the examples about an unknown key, which a policy does not find in a large map.
 func crowded(examples []example) []example {
-	examples = slices.Clone(examples)
+	examples = slices.DeleteFunc(slices.Clone(examples), func(e example) bool { return strings.HasSuffix(e.file, "unknown-key.txt") })
 	for i := range examples {
 		examples[i].crowded = true
 	}
@@ -97,45 +99,66 @@ func TestExamples_CoverEachVariable(t *testing.T) {
 		examples := examplesOf(t, name)
 		examples = append(examples, crowded(examples)...)
 		for i, v := range original.Spec.Variables {
-			if name == "gate-late-jobs" && v.Name != "annotated" { // the others are generated from gate-jobs
+			if name == "gate-late-jobs" && v.Name != "annotated" { // it shares the others with gate-jobs
 				continue
 			}
-			if !dependOnVariable(t, examples, original, i) {
+			broken := original.DeepCopy()
+			broken.Spec.Variables[i].Expression = emptied(v.Expression)
+			if !anyFails(t, examples, broken) {
 				t.Errorf("testdata/%s needs an example that depends on the variable %s", name, v.Name)
 			}
 		}
 	}
 }
 
-// emptyingFormats turn an expression into an empty value of its type. The first suits every type, but loses the static one.
-var emptyingFormats = []string{
-	`[dyn(%s)].map(v, type(v) == bool ? dyn(false) : type(v) == list ? dyn([]) : type(v) == map ? dyn({}) : dyn(''))[0]`,
-	`false ? (%s) : ''`,
-	`(%s).filter(item, false)`,
-}
-
-// dependOnVariable reports whether an example fails if the ith variable of a policy is empty. A type error does not count.
-func dependOnVariable(t *testing.T, examples []example, original *admissionregistrationv1.MutatingAdmissionPolicy, i int) bool {
-	t.Helper()
-	for _, format := range emptyingFormats {
-		broken := original.DeepCopy()
-		broken.Spec.Variables[i].Expression = fmt.Sprintf(format, original.Spec.Variables[i].Expression)
-		gate, err := compile(broken)
-		if err != nil {
+// For each definition that these policies use, an example fails if that definition is always empty or false.
+func TestExamples_CoverEachDefinition(t *testing.T) {
+	policies, err := source.Generate(os.DirFS("../../policies"), source.SharedWithGo())
+	fixture.Must(t, err)
+	isCovered := map[source.Definition]bool{}
+	for _, p := range policies {
+		if !slices.Contains(policiesWithExamples, p.Name) {
 			continue
 		}
-		fails := slices.ContainsFunc(examples, func(e example) bool {
-			var got string
-			got, err = e.changes(t.Context(), gate)
-			return got != e.want
-		})
-		isTypeError := err != nil && strings.Contains(err.Error(), "ERROR: <input>") // variables report it only when they are used
-		if !isTypeError {
-			return fails
+		examples := examplesOf(t, p.Name)
+		examples = append(examples, crowded(examples)...)
+		for _, d := range p.Uses {
+			if isCovered[d] {
+				continue
+			}
+			manifest, err := p.WithAltered(d, emptied("result"))
+			fixture.Must(t, err)
+			broken := &admissionregistrationv1.MutatingAdmissionPolicy{}
+			fixture.Must(t, yaml.Unmarshal(manifest, broken))
+			isCovered[d] = anyFails(t, examples, broken)
 		}
 	}
-	t.Fatalf("no format can empty the variable %s", original.Spec.Variables[i].Name)
-	return false
+	for d, covered := range isCovered {
+		if !covered {
+			t.Errorf("testdata needs an example that depends on %s in %s", d.Name, d.File)
+		}
+	}
+}
+
+// emptied returns an expression whose value is empty, but which has the static type of the given one. It has that type because
+// it is an item of a list that begins with the original.
+func emptied(expression string) string {
+	const empty = `type(v) == bool ? dyn(false) : type(v) == int ? dyn(0) : type(v) == list ? dyn([]) : type(v) == map ? dyn({}) : dyn('')`
+	return fmt.Sprintf(`[%s].map(v, ([v] + dyn([%s]))[1])[0]`, expression, empty)
+}
+
+// anyFails reports whether a policy makes other changes than an example shows. A policy that does not compile fails the test.
+func anyFails(t *testing.T, examples []example, p *admissionregistrationv1.MutatingAdmissionPolicy) bool {
+	t.Helper()
+	gate, err := compile(p)
+	fixture.Must(t, err)
+	return slices.ContainsFunc(examples, func(e example) bool {
+		got, err := e.changes(t.Context(), gate)
+		if err != nil && strings.Contains(err.Error(), "ERROR: <input>") { // a variable reports that only when it is used
+			t.Fatal(err)
+		}
+		return got != e.want
+	})
 }
 
 func examplesOf(t *testing.T, name string) (examples []example) {
@@ -168,6 +191,13 @@ func (e example) changes(ctx context.Context, gate *evaluator) (string, error) {
 		if err := errors.Join(errNew, errOld); err != nil {
 			return "", err
 		}
+	}
+	attributes, err := attributesOf(&request)
+	if err != nil {
+		return "", err
+	}
+	if match := gate.matcher.Match(ctx, attributes, nil, nil); !match.Matches {
+		return "no match\n", match.Error
 	}
 	admitted, err := gate.admit(ctx, &request)
 	if err != nil {
