@@ -35,13 +35,15 @@ spec:
               && (
                   object.?status.?terminating.orValue(0) > 0
                   || object.?status.?succeeded.orValue(0)
-                    + object.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size() < oldObject.?status.?succeeded.orValue(0)
-                    + oldObject.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size()
-                    + (oldObject.?status.?active.orValue(0) + oldObject.?status.?terminating.orValue(0))
+                      + object.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size()
+                    < oldObject.?status.?succeeded.orValue(0)
+                      + oldObject.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size()
+                      + (oldObject.?status.?active.orValue(0) + oldObject.?status.?terminating.orValue(0))
                   || oldObject.?status.?conditions.orValue([]).exists(
                         condition, condition.type == "Suspended" && condition.status == "True")
                     && object.?status.?succeeded.orValue(0)
-                      + object.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size() < object.spec.?parallelism.orValue(1)))
+                        + object.?status.?uncountedTerminatedPods.?succeeded.orValue([]).size()
+                      < object.spec.?parallelism.orValue(1)))
           : (
               !oldObject.?status.?startTime.hasValue()
               && object.?status.?conditions.orValue([]).exists(

@@ -28,7 +28,8 @@ spec:
         && (
             oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("ByKubelet") != "ByKubelet"
               && has(oldObject.metadata.deletionTimestamp)
-            || oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("BestEffort") != "BestEffort"
+            || oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("BestEffort")
+                != "BestEffort"
               && (
                   !(object.?status.?conditions.orValue([]).size() <= 1024)
                   || object.?status.?conditions.orValue([]).exists(
@@ -41,7 +42,8 @@ spec:
         && object.?metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("") in ["Always", "BestEffort"]
         && object.status.?containerStatuses.orValue([]).size() <= 4096
         && object.status.?containerStatuses.orValue([]).filter(
-            status, status.?state.?terminated.?exitCode.orValue(1) == 0).size() == object.spec.containers.size()
+              status, status.?state.?terminated.?exitCode.orValue(1) == 0).size()
+          == object.spec.containers.size()
         && !(object.spec.containers.exists(container, has(container.restartPolicy)))
   mutations:
   - patchType: JSONPatch

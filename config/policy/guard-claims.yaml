@@ -50,7 +50,8 @@ spec:
       variables.pod != ""
       || object == null
       || oldObject == null
-      || object.metadata.?annotations[?"distlock.dev/released-token"] == oldObject.metadata.?annotations[?"distlock.dev/released-token"]
+      || object.metadata.?annotations[?"distlock.dev/released-token"]
+        == oldObject.metadata.?annotations[?"distlock.dev/released-token"]
     message: >-
       metadata.annotations[distlock.dev/released-token]: in this namespace, only the holder's pod can release a hold; changing other holds requires the verb oversee on distlocks
     reason: Forbidden

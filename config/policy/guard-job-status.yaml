@@ -74,9 +74,10 @@ spec:
                 : dyn(variables.knownKeys)).filter(key, update.before[?key] != update.after[?key]))).filter(
           key,
           key.startsWith("distlock.dev/")
-          || key in [
-              "gate.distlock.dev/resumed-at", "gate.distlock.dev/own-once", "kueue.x-k8s.io/queue-name",
-              "jobset.sigs.k8s.io/jobset-name"]).map(key, update.path + "[" + key + "]"))
+          || key
+            in [
+                "gate.distlock.dev/resumed-at", "gate.distlock.dev/own-once", "kueue.x-k8s.io/queue-name",
+                "jobset.sigs.k8s.io/jobset-name"]).map(key, update.path + "[" + key + "]"))
   validations:
   - expression: |-
       variables.changedFields.all(fields, fields.size() == 0)
@@ -93,12 +94,13 @@ spec:
   - expression: |-
       !(
         (
-          (oldObject.?metadata.?annotations[?"cronjob.kubernetes.io/instantiate"].orValue("") == "manual")
-          ? oldObject.?metadata.?annotations[?"batch.kubernetes.io/cronjob-scheduled-timestamp"].orValue("")
-          : "") != (
-          (object.?metadata.?annotations[?"cronjob.kubernetes.io/instantiate"].orValue("") == "manual")
-          ? object.?metadata.?annotations[?"batch.kubernetes.io/cronjob-scheduled-timestamp"].orValue("")
-          : ""))
+            (oldObject.?metadata.?annotations[?"cronjob.kubernetes.io/instantiate"].orValue("") == "manual")
+            ? oldObject.?metadata.?annotations[?"batch.kubernetes.io/cronjob-scheduled-timestamp"].orValue("")
+            : "")
+        != (
+            (object.?metadata.?annotations[?"cronjob.kubernetes.io/instantiate"].orValue("") == "manual")
+            ? object.?metadata.?annotations[?"batch.kubernetes.io/cronjob-scheduled-timestamp"].orValue("")
+            : ""))
     message: >-
       metadata.annotations[batch.kubernetes.io/cronjob-scheduled-timestamp]: makes a manual run the rerun of that time, so neither it nor cronjob.kubernetes.io/instantiate can be changed while the Job is waiting or running; recreate the Job
     reason: Forbidden

@@ -81,7 +81,8 @@ spec:
           && (
               oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("ByKubelet") != "ByKubelet"
                 && has(oldObject.metadata.deletionTimestamp)
-              || oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("BestEffort") != "BestEffort"
+              || oldObject.metadata.?annotations[?"gate.distlock.dev/retry-interrupted"].orValue("BestEffort")
+                  != "BestEffort"
                 && (
                     !(object.?status.?conditions.orValue([]).size() <= 1024)
                     || object.?status.?conditions.orValue([]).exists(

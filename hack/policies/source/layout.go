@@ -17,7 +17,7 @@ const (
 )
 
 // operatorLevels lists the operators in front of which a line can break, from the weakest to the strongest.
-var operatorLevels = [][]string{{" ? ", " : "}, {" || "}, {" && "}, {" + "}}
+var operatorLevels = [][]string{{" ? ", " : "}, {" || "}, {" && "}, {" == ", " != ", " <= ", " < ", " >= ", " > ", " in "}, {" + "}}
 
 // layout breaks a one-line expression at its weakest separators. The result continues a line that has the given indentation.
 func layout(text, indent string) string {

@@ -12,6 +12,7 @@ func TestLayout_Breaks(t *testing.T) {
 		"short":       {text: "a || b && LONG", want: "a || b && LONG"},
 		"operators":   {text: "a || LONG && LONG", want: "a\n|| LONG\n  && LONG"},
 		"conditional": {text: "a ? LONG + b : LONG", want: "a\n? LONG + b\n: LONG"},
+		"comparison":  {text: "LONG + a < LONG + b", want: "LONG + a\n< LONG + b"},
 		"brackets":    {text: "a.all(b, LONG || LONG)[0]", want: "a.all(\n  b,\n  LONG\n  || LONG)[0]"},
 		"list":        {text: "[LONG, a, LONG, b]", want: "[\n  LONG, a,\n  LONG, b]"},
 		"strings":     {text: `"LONG, (\" || \\" + "LONG && ]"`, want: `"LONG, (\" || \\"` + "\n" + `+ "LONG && ]"`},
