@@ -19,9 +19,9 @@ spec:
   - name: not-a-release
     expression: |-
       !request.?options.?preconditions.?resourceVersion.hasValue()
-  - name: not-the-controller
+  - name: not-any-controller
     expression: |-
-      request.userInfo.username != "system:serviceaccount:distlock-system:distlock-controller-manager"
+      !request.userInfo.username.endsWith(":distlock-controller-manager")
   variables:
   - name: lock
     expression: |-

@@ -13,9 +13,9 @@ spec:
       operations: [CREATE, UPDATE]
       resources: [distlocks]
   matchConditions:
-  - name: not-the-controller
+  - name: not-any-controller
     expression: |-
-      request.userInfo.username != "system:serviceaccount:distlock-system:distlock-controller-manager"
+      !request.userInfo.username.endsWith(":distlock-controller-manager")
   - name: not-an-import
     expression: |-
       request.operation == "UPDATE"

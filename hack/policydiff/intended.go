@@ -1,5 +1,11 @@
 package policydiff
 
+import (
+	"strings"
+
+	"github.com/distlock-dev/distlock/api/v1alpha1"
+)
+
 // intendedChange declares how the policies differ from those of the previous release.
 type intendedChange struct {
 	// policies are the names of the changed policies, without the prefix distlock-.
@@ -14,4 +20,12 @@ type intendedChange struct {
 }
 
 // intendedChanges lists the changes since the previous release. Each release empties it.
-var intendedChanges = []intendedChange{}
+var intendedChanges = []intendedChange{
+	{
+		policies: []string{"guard-parents", "guard-members"},
+		reason:   "the controller can create keys and end a member's claim if it is installed in another namespace",
+		applies: func(r request) bool {
+			return r.User != v1alpha1.ControllerUser && strings.HasSuffix(r.User, ":"+v1alpha1.ControllerServiceAccount)
+		},
+	},
+}
