@@ -1,6 +1,7 @@
 package policydiff
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -28,4 +29,17 @@ var intendedChanges = []intendedChange{
 			return r.User != v1alpha1.ControllerUser && strings.HasSuffix(r.User, ":"+v1alpha1.ControllerServiceAccount)
 		},
 	},
+	{
+		policies: []string{"gate-jobs", "gate-late-jobs"},
+		reason:   "a scheduled run on k3s or MicroK8s is no rerun, even if its jobTemplate has the mark of a manual run",
+		applies:  isMarkedRunOfCronJobController,
+	},
+}
+
+// isMarkedRunOfCronJobController reports whether the CronJob controller's account creates a Job that looks like a rerun.
+func isMarkedRunOfCronJobController(r request) bool {
+	annotations := r.subject().GetAnnotations()
+	_, hasTime := annotations["batch.kubernetes.io/cronjob-scheduled-timestamp"]
+	accounts := []string{"system:serviceaccount:kube-system:cronjob-controller", "system:kube-controller-manager"}
+	return slices.Contains(accounts, r.User) && hasTime && annotations["cronjob.kubernetes.io/instantiate"] == "manual"
 }

@@ -106,6 +106,13 @@ cases:
     new object annotation distlock.dev/once: "True"
     new object annotation distlock.io/lock: books
     new object annotation cronjob.kubernetes.io/instantiate: manual
+- <<: *newRun
+  user: system:serviceaccount:kube-system:cronjob-controller
+  set:
+    new job annotation batch.kubernetes.io/cronjob-scheduled-timestamp: *time
+    new job annotation cronjob.kubernetes.io/instantiate: manual
+    new object field metadata.ownerReferences: *ownedByCronJob
+    new object field metadata.managedFields: [{manager: k3s}]
 
 # The gate for Jobs.
 - <<: *newJob

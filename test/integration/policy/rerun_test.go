@@ -8,6 +8,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
@@ -63,10 +64,10 @@ func TestCheckRequest_Rerun(t *testing.T) {
 	}
 }
 
-// A rerun would inherit its CronJob's group, wherever that is written. The plugin's Job has none, and keeps the rest of the request.
+// A rerun would inherit its CronJob's group, wherever that is written. The plugin's Job has neither that nor a timeout, and keeps the rest.
 func TestGateJobs_RerunOfSupersedingCronJob(t *testing.T) {
 	cron := newCronJob(newNamespace(t), annotate(v1alpha1.SupersedeAnnotation, "old"), annotatePods(v1alpha1.SupersedeRunningAnnotation, "true"))
-	cron.Annotations = prefixed(annotations{"lock": "a", "wait-timeout": "1h", "supersede": "sync", "supersede-running": "true"})
+	cron.Annotations = prefixed(annotations{"lock": "a", "wait-timeout": "1h", "mode": "Shared", "supersede": "sync", "supersede-running": "true"})
 	fixture.Must(t, author.Create(t.Context(), cron))
 	plain := newJob(cron.Namespace, manually, scheduledFor(pastTime))
 	plain.Spec = cron.Spec.JobTemplate.Spec
@@ -74,7 +75,7 @@ func TestGateJobs_RerunOfSupersedingCronJob(t *testing.T) {
 
 	rerun := workload.NewRerun(cron, time.Now().Add(-time.Hour))
 	expectWarningOnCreate(t, "", rerun)
-	if got := requestIn(rerun.Annotations); len(got) != 2 || got["lock"] != "a" || got["wait-timeout"] != "1h" {
+	if got := requestIn(rerun.Annotations); len(got) != 2 || got["lock"] != "a" || got["mode"] != "Shared" {
 		t.Errorf("the rerun requests %v", got)
 	}
 }
@@ -134,6 +135,38 @@ func TestGateJobs_OnceNameOfManualRun(t *testing.T) {
 			expectWarningOnCreate(t, c.warning, job)
 			if gated := request.FromJob(job).Work; gated != c.work || adopted != c.work {
 				t.Errorf("its work is %q, and after adoption %q; want %q", gated, adopted, c.work)
+			}
+		})
+	}
+}
+
+// A scheduled run whose jobTemplate has the mark of a manual run is recognized by its author, whatever that calls its field manager.
+// k3s and MicroK8s use their own names. Anyone else's Job stays a rerun.
+func TestGateJobs_ScheduledRunWithManualMark(t *testing.T) {
+	cron := newCronJob(newNamespace(t), locked, manually)
+	fixture.Must(t, author.Create(t.Context(), cron))
+	for name, c := range map[string]struct {
+		user, manager string
+		isRerun       bool
+	}{
+		"the CronJob controller on k3s":   {user: "system:serviceaccount:kube-system:cronjob-controller", manager: "k3s"},
+		"a shared account on MicroK8s":    {user: "system:kube-controller-manager", manager: "kubelite"},
+		"Kubernetes under another name":   {user: authorUser, manager: "kube-controller-manager"},
+		"the plugin":                      {user: authorUser, manager: "kubectl-distlock", isRerun: true},
+		"the kubectl that comes with k3s": {user: authorUser, manager: "k3s", isRerun: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			creator, err := clientWith(rest.ImpersonationConfig{UserName: c.user, Groups: []string{"system:masters"}}, nil)
+			fixture.Must(t, err)
+			template := cron.Spec.JobTemplate.DeepCopy()
+			scheduledFor(pastTime)(template)
+			job := &batchv1.Job{ObjectMeta: template.ObjectMeta, Spec: template.Spec}
+			job.Namespace = cron.Namespace
+			job.Name = "run"
+			job.OwnerReferences = []metav1.OwnerReference{*metav1.NewControllerRef(cron, batchv1.SchemeGroupVersion.WithKind("CronJob"))}
+			fixture.Must(t, creator.Create(t.Context(), job, client.FieldOwner(c.manager), client.DryRunAll))
+			if got := request.IsRerun(job); got != c.isRerun {
+				t.Errorf("it is a rerun: %t, want %t", got, c.isRerun)
 			}
 		})
 	}
