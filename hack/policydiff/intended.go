@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
@@ -34,6 +36,11 @@ var intendedChanges = []intendedChange{
 		reason:   "a scheduled run on k3s or MicroK8s is no rerun, even if its jobTemplate has the mark of a manual run",
 		applies:  isMarkedRunOfCronJobController,
 	},
+	{
+		policies: []string{"check-cronjobs"},
+		reason:   "an update cannot add a lock to the jobTemplate that the runs would not acquire",
+		applies:  addsIgnoredLock,
+	},
 }
 
 // isMarkedRunOfCronJobController reports whether the CronJob controller's account creates a Job that looks like a rerun.
@@ -42,4 +49,17 @@ func isMarkedRunOfCronJobController(r request) bool {
 	_, hasTime := annotations["batch.kubernetes.io/cronjob-scheduled-timestamp"]
 	accounts := []string{"system:serviceaccount:kube-system:cronjob-controller", "system:kube-controller-manager"}
 	return slices.Contains(accounts, r.User) && hasTime && annotations["cronjob.kubernetes.io/instantiate"] == "manual"
+}
+
+// addsIgnoredLock reports whether an update gives a jobTemplate a lock that it lacked, and that the CronJob's own locks lack.
+func addsIgnoredLock(r request) bool {
+	locksIn := func(o object, level string) []string {
+		path := append(levelsOf(o)[level], "metadata", "annotations", v1alpha1.LockAnnotation)
+		list, _, _ := unstructured.NestedString(o, path...)
+		return strings.Split(strings.ReplaceAll(list, " ", ""), ",")
+	}
+	_, hasOwnLock := r.subject().GetAnnotations()[v1alpha1.LockAnnotation]
+	return r.OldObject != nil && hasOwnLock && slices.ContainsFunc(locksIn(r.Object, "job"), func(lock string) bool {
+		return lock != "" && !slices.Contains(locksIn(r.OldObject, "job"), lock) && !slices.Contains(locksIn(r.Object, "object"), lock)
+	})
 }

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/internal/request"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/workload"
@@ -59,12 +60,16 @@ func prefixed(short annotations) annotations {
 	return all
 }
 
-// createByUpdate stores a CronJob without annotations, and then adds them. Its own can therefore override the lock of its jobTemplate.
+// createByUpdate stores a CronJob with at most the lock of its jobTemplate, and then adds the other annotations. Its own can
+// therefore override that lock.
 func createByUpdate(t *testing.T, cron *batchv1.CronJob) {
 	t.Helper()
 	own, jobs := cron.Annotations, cron.Spec.JobTemplate.Annotations
 	cron.Annotations = nil
 	cron.Spec.JobTemplate.Annotations = nil
+	if name, found := jobs[v1alpha1.LockAnnotation]; found {
+		cron.Spec.JobTemplate.Annotations = annotations{v1alpha1.LockAnnotation: name}
+	}
 	fixture.Must(t, author.Create(t.Context(), cron))
 	cron.Annotations = own
 	cron.Spec.JobTemplate.Annotations = jobs
@@ -92,7 +97,13 @@ func TestGateCronJobs_RunsFollowTheManifest(t *testing.T) {
 		for _, next := range layouts {
 			cron := stored.DeepCopy()
 			cron.Annotations, cron.Spec.JobTemplate.Annotations = prefixed(next.own), prefixed(next.jobs)
-			fixture.Must(t, author.Update(t.Context(), cron, client.DryRunAll))
+			err := author.Update(t.Context(), cron, client.DryRunAll)
+			addsIgnoredLock := next.jobs["lock"] == "b" && first.jobs["lock"] != "b"
+			if addsIgnoredLock {
+				expect(t, err, "is missing from metadata.annotations")
+				continue
+			}
+			fixture.Must(t, err)
 			if got := requestIn(cron.Spec.JobTemplate.Annotations); !maps.Equal(got, next.jobs) {
 				t.Errorf("%v, then %v: the jobTemplate has %v", first, next, got)
 			}
@@ -266,6 +277,38 @@ func TestCheckCronJobs_SecondLock(t *testing.T) {
 			cron := newCronJob("default", lock(r.jobs))
 			cron.Annotations = prefixed(annotations{"lock": r.own})
 			expect(t, author.Create(t.Context(), cron, client.DryRunAll), r.want)
+		})
+	}
+}
+
+// An update is rejected if it adds a lock to the jobTemplate that the runs would not acquire. It can keep one that is already ignored.
+func TestCheckCronJobs_SecondLockInUpdate(t *testing.T) {
+	const ignored = `"c" is missing from metadata.annotations`
+	for name, r := range map[string]struct{ ownBefore, jobsBefore, own, jobs, want string }{
+		"added to the jobTemplate":     {ownBefore: "a", own: "a", jobs: "c", want: ignored},
+		"changed in the jobTemplate":   {ownBefore: "a", jobsBefore: "a", own: "a", jobs: "c", want: ignored},
+		"added beside an ignored lock": {ownBefore: "a", jobsBefore: "b", own: "a", jobs: "b,c", want: ignored},
+		"both added":                   {own: "a", jobs: "c", want: ignored},
+		"added to both":                {ownBefore: "a", own: "a,c", jobs: "c"},
+		"overridden in metadata":       {jobsBefore: "b", own: "a", jobs: "b"},
+		"override changed":             {ownBefore: "a", jobsBefore: "b", own: "c", jobs: "b"},
+		"ignored locks respelled":      {ownBefore: "a", jobsBefore: "b,c", own: "a", jobs: "c, b"},
+		"ignored lock removed":         {ownBefore: "a", jobsBefore: "b,c", own: "a", jobs: "c"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			naming := func(locks string) annotations {
+				if locks == "" {
+					return nil
+				}
+				return annotations{v1alpha1.LockAnnotation: locks}
+			}
+			cron := newCronJob(newNamespace(t))
+			cron.Annotations = naming(r.ownBefore)
+			cron.Spec.JobTemplate.Annotations = naming(r.jobsBefore)
+			createByUpdate(t, cron)
+			cron.Annotations = naming(r.own)
+			cron.Spec.JobTemplate.Annotations = naming(r.jobs)
+			expect(t, author.Update(t.Context(), cron), r.want)
 		})
 	}
 }
