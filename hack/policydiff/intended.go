@@ -41,6 +41,13 @@ var intendedChanges = []intendedChange{
 		reason:   "an update cannot add a lock to the jobTemplate that the runs would not acquire",
 		applies:  addsIgnoredLock,
 	},
+	{
+		policies: []string{"check-request"},
+		reason:   "the rejection of during-pause with several locks says which one to keep",
+		applies: func(r request) bool {
+			return anyAnnotation(r.Object, v1alpha1.DuringPauseAnnotation, "") && anyAnnotation(r.Object, v1alpha1.LockAnnotation, ",")
+		},
+	},
 }
 
 // isMarkedRunOfCronJobController reports whether the CronJob controller's account creates a Job that looks like a rerun.
@@ -62,4 +69,15 @@ func addsIgnoredLock(r request) bool {
 	return r.OldObject != nil && hasOwnLock && slices.ContainsFunc(locksIn(r.Object, "job"), func(lock string) bool {
 		return lock != "" && !slices.Contains(locksIn(r.OldObject, "job"), lock) && !slices.Contains(locksIn(r.Object, "object"), lock)
 	})
+}
+
+// anyAnnotation reports whether an object or one of its templates has an annotation whose value contains a text.
+func anyAnnotation(o object, key, text string) bool {
+	for _, level := range levelsOf(o) {
+		value, found, _ := unstructured.NestedString(o, append(level, "metadata", "annotations", key)...)
+		if found && strings.Contains(value, text) {
+			return true
+		}
+	}
+	return false
 }

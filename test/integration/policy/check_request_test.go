@@ -91,6 +91,10 @@ var requests = []struct {
 	{"a timeout with a spelled-out unit is rejected", []edit{locked, annotate("distlock.dev/wait-timeout", "30 minutes")}, rejectionOf("wait-timeout", "30 minutes", "must be a positive duration")},
 	{"if-outdated is accepted in any case", []edit{locked, annotate("distlock.dev/if-outdated", " fail")}, ""},
 	{"a Job may name a pause", []edit{locked, annotate("distlock.dev/during-pause", "inc-7")}, ""},
+	{
+		"a pause with several locks is rejected", []edit{lock("a,b"), annotate("distlock.dev/during-pause", "inc-7")},
+		rejectionOf("during-pause", "inc-7", "requires one lock; remove it, or keep only the lock that protects the Job's data in distlock.dev/lock"),
+	},
 	{"a list of pauses is rejected", []edit{locked, annotate("distlock.dev/during-pause", "a,b")}, rejectionOf("during-pause", "a,b", "must be the ID of one pause")},
 	{"if-outdated Run is accepted", []edit{locked, annotate("distlock.dev/if-outdated", "Run")}, ""},
 	{"an unknown if-outdated value is rejected", []edit{locked, annotate("distlock.dev/if-outdated", "Replace")}, rejectionOf("if-outdated", "Replace", "must be Run or Fail")},
