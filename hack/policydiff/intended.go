@@ -48,6 +48,14 @@ var intendedChanges = []intendedChange{
 			return anyAnnotation(r.Object, v1alpha1.DuringPauseAnnotation, "") && anyAnnotation(r.Object, v1alpha1.LockAnnotation, ",")
 		},
 	},
+	{
+		policies: []string{"guard-holds"},
+		reason:   "a pod cannot forge status.recordedPeriods, with which rerun would repeat work",
+		applies: func(r request) bool {
+			_, isSet, _ := unstructured.NestedFieldNoCopy(r.Object, "status", "recordedPeriods")
+			return isSet
+		},
+	},
 }
 
 // isMarkedRunOfCronJobController reports whether the CronJob controller's account creates a Job that looks like a rerun.

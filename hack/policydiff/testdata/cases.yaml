@@ -718,6 +718,8 @@ cases:
   set:
     old object field status.holders: [&pause {<<: *others, mode: Exclusive}]
     new object field status.holders: [*pause, {<<: *mine, fencingToken: 6}]
+- <<: *lockStatus
+  set: {new object field status.recordedPeriods: [{once: report, since: 1}]}
 
 # The webhook configuration.
 - <<: *lockStatus
