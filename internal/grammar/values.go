@@ -95,7 +95,7 @@ func FormatDuration(d time.Duration) string {
 }
 
 // CanonicalAnnotation returns one spelling for all that an annotation of a Job accepts. Invalid
-// values stay invalid. hack/policies/canonical.cel is the same function in CEL.
+// values stay invalid. policies/library/values.yaml has the same function in CEL.
 func CanonicalAnnotation(key, value string) string {
 	trimmed := strings.TrimSpace(value)
 	switch key {

@@ -72,6 +72,14 @@ func MarkIfManual(run *metav1.ObjectMeta) {
 	}
 }
 
+// UnmarkScheduledRun removes the mark of a manual run from a Job that a CronJob has created on schedule, as the gate does. Such a
+// run has the mark if its jobTemplate was copied from a manual run.
+func UnmarkScheduledRun(run *metav1.ObjectMeta) {
+	if metav1.HasAnnotation(*run, scheduledAt) && run.Annotations[instantiate] == manual {
+		delete(run.Annotations, instantiate)
+	}
+}
+
 // MarkOwnWork marks the run-once name of a manual run as its own, as the gate does. It leaves a Job with a scheduled time
 // unchanged.
 func MarkOwnWork(run *metav1.ObjectMeta) {

@@ -60,47 +60,89 @@ func requestOfPods(pods *corev1.PodTemplateSpec) map[string]string {
 }
 
 // WithInheritedRequest returns a Job that the gate missed with the annotations that it would have
-// inherited from its CronJob or its pod template, as in config/policy/gate-jobs.yaml. It returns any other Job as it is.
+// inherited from its CronJob or its pod template, as in policies/gate/jobs.yaml. It returns any other Job as it is.
 // A Job's own lock always counts, because the copy can be stale while the gate is missing. The result shares memory with job.
+//
+// TestWithInheritedRequest_SameAsGate in hack/policydiff compares this function with the gate.
 func WithInheritedRequest(job *batchv1.Job) *batchv1.Job {
 	if job.Labels[v1alpha1.GatedLabel] != "" {
 		return job
 	}
-	copied := CopiedRequest(&job.Spec)
-	workOfCronJob := copied[v1alpha1.OnceAnnotation]
-	if len(copied) == 0 && request.LockOf(job) == "" {
-		copied = requestOfPods(&job.Spec.Template)
-	}
-	isOverridden := func(key string) bool {
-		value, found := job.Spec.Template.Annotations[overriddenKey(key)]
-		return found && value == job.Annotations[key]
-	}
-	if own := request.LockOf(job); own != "" && own != grammar.CanonicalList(copied[v1alpha1.LockAnnotation]) && !isOverridden(v1alpha1.LockAnnotation) {
-		copied = nil
-	}
+	inherited, promoted := inheritedOptions(job), promotedOptions(job)
 	heir := *job
 	heir.Annotations = maps.Clone(job.Annotations)
-	for key, value := range copied {
-		if !metav1.HasAnnotation(job.ObjectMeta, key) || isOverridden(key) {
+	for _, options := range []map[string]string{inherited, promoted} {
+		for key, value := range options {
 			metav1.SetMetaDataAnnotation(&heir.ObjectMeta, key, value)
 		}
 	}
-	if workOfCronJob != "" && heir.Annotations[v1alpha1.OnceAnnotation] == workOfCronJob {
+	if request.LockOf(&heir) == "" {
+		return job
+	}
+	hasWorkOfCronJob := equalsPodAnnotation(job, v1alpha1.OnceAnnotation, v1alpha1.CronJobCopyPrefix+v1alpha1.OnceAnnotation)
+	if request.IsRunOnce(&heir) && (len(inherited) > 0 || hasWorkOfCronJob) {
 		request.MarkIfManual(&heir.ObjectMeta)
 	}
+	if isCreatedOnSchedule(job) {
+		request.UnmarkScheduledRun(&heir.ObjectMeta)
+	}
 	delete(heir.Annotations, v1alpha1.OwnOnceAnnotation) // a copy can have its original's
-	if hasOwnWorkName(job) {
+	if request.IsRunOnce(job) && hasCronJobLock(job) && !hasWorkOfCronJob && !isOverridden(job, v1alpha1.OnceAnnotation) {
 		request.MarkOwnWork(&heir.ObjectMeta)
 	}
 	return &heir
 }
 
-// hasOwnWorkName reports whether a run has a run-once name that does not come from its CronJob, as the variable ownOnce in
-// gate-jobs.yaml does.
-func hasOwnWorkName(run *batchv1.Job) bool {
-	name, copied := run.Annotations[v1alpha1.OnceAnnotation], CopiedRequest(&run.Spec)
-	overridden := run.Spec.Template.Annotations[overriddenKey(v1alpha1.OnceAnnotation)]
-	return name != "" && copied[v1alpha1.LockAnnotation] != "" && name != copied[v1alpha1.OnceAnnotation] && name != overridden
+// inheritedOptions returns the annotations that a run takes from the copy of its CronJob's request.
+func inheritedOptions(run *batchv1.Job) map[string]string {
+	copied := CopiedRequest(&run.Spec)
+	namesOtherLock := hasCronJobLock(run) && metav1.HasAnnotation(run.ObjectMeta, v1alpha1.LockAnnotation) &&
+		request.LockOf(run) != grammar.CanonicalList(copied[v1alpha1.LockAnnotation]) && !isOverridden(run, v1alpha1.LockAnnotation)
+	if namesOtherLock {
+		return nil
+	}
+	maps.DeleteFunc(copied, func(key, _ string) bool {
+		return metav1.HasAnnotation(run.ObjectMeta, key) && !isOverridden(run, key)
+	})
+	return copied
+}
+
+// promotedOptions returns the annotations that a Job takes from its pod template, if only that names a lock.
+func promotedOptions(job *batchv1.Job) map[string]string {
+	if metav1.HasAnnotation(job.ObjectMeta, v1alpha1.LockAnnotation) || hasCronJobLock(job) {
+		return nil
+	}
+	promoted := requestOfPods(&job.Spec.Template)
+	maps.DeleteFunc(promoted, func(key, _ string) bool { return metav1.HasAnnotation(job.ObjectMeta, key) })
+	return promoted
+}
+
+func hasCronJobLock(job *batchv1.Job) bool {
+	return metav1.HasAnnotation(job.Spec.Template.ObjectMeta, v1alpha1.CronJobCopyPrefix+v1alpha1.LockAnnotation)
+}
+
+// isOverridden reports whether a run has an annotation from its jobTemplate that its CronJob's metadata overrides.
+func isOverridden(run *batchv1.Job, key string) bool {
+	return equalsPodAnnotation(run, key, overriddenKey(key))
+}
+
+// equalsPodAnnotation reports whether a Job has an annotation, and its pod template has the same value under another key.
+func equalsPodAnnotation(job *batchv1.Job, key, podKey string) bool {
+	value, isSet := job.Annotations[key]
+	podValue, isSetInPod := job.Spec.Template.Annotations[podKey]
+	return isSet && isSetInPod && value == podValue
+}
+
+// isCreatedOnSchedule reports whether a CronJob owns a Job that only Kubernetes has written, apart from its status.
+func isCreatedOnSchedule(job *batchv1.Job) bool {
+	var authors []string
+	for _, entry := range job.ManagedFields {
+		if entry.Subresource == "" {
+			authors = append(authors, entry.Manager)
+		}
+	}
+	isOwned := slices.ContainsFunc(job.OwnerReferences, func(owner metav1.OwnerReference) bool { return owner.Kind == "CronJob" })
+	return isOwned && slices.Equal(authors, []string{"kube-controller-manager"})
 }
 
 // LockNamedBy returns the lock that a Job or CronJob requests, or "".

@@ -113,6 +113,12 @@ cases:
     new job annotation cronjob.kubernetes.io/instantiate: manual
     new object field metadata.ownerReferences: *ownedByCronJob
     new object field metadata.managedFields: [{manager: k3s}]
+- <<: *newRun
+  set:
+    new job annotation batch.kubernetes.io/cronjob-scheduled-timestamp: *time
+    new job annotation cronjob.kubernetes.io/instantiate: manual
+    new object field metadata.ownerReferences: *ownedByCronJob
+    new object field metadata.managedFields: [{manager: kube-controller-manager}]
 
 # The gate for Jobs.
 - <<: *newJob
