@@ -98,6 +98,8 @@ func TestRandomSchedules_ReachCollectionDuringPause(t *testing.T) {
 			}
 			both := w.local.submit(request{kind: pick(w, boundKinds...), locks: "b,c", ahead: 600})
 			w.after(w.randomDuration(5*time.Second), nil, func() { w.local.pauseLock(locks[0], 5*time.Minute) })
+			w.local.createLock("unrelated", spec{})
+			w.local.submit(request{kind: claim, locks: "unrelated", duration: 6 * time.Minute}) // the schedule must outlast the pause
 			w.noteCollection(both, locks[0], locks[1], seen)
 		})
 		for what, wasSeen := range seen {
