@@ -77,7 +77,7 @@ func TestUpgradePage_JobsWhilePoliciesDiffer(t *testing.T) {
 func guardOfJobsDiffers(t *testing.T, a, b string) bool {
 	t.Helper()
 	textIn := func(tree string) string {
-		text, err := os.ReadFile(filepath.Join(tree, "config/policy/guard-jobs.yaml"))
+		text, err := os.ReadFile(filepath.Join(tree, "config", "policy", "guard-jobs.yaml"))
 		fixture.Must(t, err)
 		return string(text)
 	}
