@@ -126,6 +126,26 @@ func (s helmCluster) expectProductionObjects(namespace string) {
 	}
 }
 
+// The upgrade page's flags switch from an image of your own to the published one. The next upgrade then follows the chart without them.
+func TestChart_SwitchToPublishedImage(t *testing.T) {
+	s := newHelmCluster(t, env.WithoutJobs)
+	switching := regexp.MustCompile("replace them once with\\s+`(.+?)`").FindStringSubmatch(env.ExpandedPage(t, "docs/operations/upgrade.md"))
+	if switching == nil {
+		t.Fatal("the upgrade page has no flags for switching to the published image")
+	}
+	s.helm("install", "distlock", env.Chart(t), "--namespace=locks", "--create-namespace", "--set=image.repository=registry.example.com/distlock", "--set-string=image.tag=own")
+	for _, upgrade := range []struct{ version, flags string }{{version: "1.0.0", flags: switching[1]}, {version: "1.1.0"}} {
+		dir := t.TempDir()
+		s.helm("package", env.Chart(t), "--version="+upgrade.version, "--app-version=v"+upgrade.version, "--destination="+dir)
+		command := []string{"upgrade", "distlock", filepath.Join(dir, "distlock-"+upgrade.version+".tgz"), "--namespace=locks", "--reset-then-reuse-values"}
+		s.helm(append(command, strings.Fields(upgrade.flags)...)...)
+		got := s.shell("kubectl get -n locks deployment distlock-controller-manager -o jsonpath='{.spec.template.spec.containers[0].image}'")
+		if want := "ghcr.io/distlock-dev/distlock:v" + upgrade.version; got != want {
+			t.Errorf("the image is %s, want %s", got, want)
+		}
+	}
+}
+
 // The chart installs with the values of the production checklist, and Jobs continue through every Helm operation.
 func TestChart_JobsSurviveHelmOperations(t *testing.T) {
 	s := newHelmCluster(t)
