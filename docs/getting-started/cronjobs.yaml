@@ -4,7 +4,7 @@ kind: DistLock
 metadata:
   name: ledger
 spec:
-  startTimeoutSeconds: 600   # others pass a Job that cannot start
+  startTimeoutSeconds: 600   # if a Job's pod cannot start, the next Job goes first
 ---
 apiVersion: batch/v1
 kind: CronJob

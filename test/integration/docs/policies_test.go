@@ -1,9 +1,11 @@
 package docs
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
@@ -38,6 +40,9 @@ func TestPolicyReference_ListsEachPolicy(t *testing.T) {
 			t.Errorf("%s: the page has the failure policy %q, want %s", name, listed[name], *onFailure)
 		}
 		delete(listed, name)
+	}
+	if count := fmt.Sprint(len(shipped)/2, " cluster-wide [admission policies]"); !strings.Contains(read(t, path(t, "README.md")), count) {
+		t.Errorf("the README does not say %q", count)
 	}
 	if len(listed) > 0 {
 		t.Errorf("the page lists unknown policies: %v", listed)
