@@ -219,6 +219,10 @@ func TestRerunPeriod_OtherSchedule(t *testing.T) {
 	refused := proxy.rerun(t, ns, "cronjob/billing", "--force", "--dry-run").expectExit(t, cli.ExitFailed, "another schedule", "--since=2021-12-31T19:30:01Z")
 	paste(t, refused.err, "distlock rerun")
 	expectJobCount(t, ns, 1)
+
+	// The zone of a selection is for the CronJobs that have none, and is rejected for this one alone.
+	ofSelection := proxy.rerun(t, ns, "-l", "!team", "--time-zone=Etc/UTC", "--dry-run").expectExit(t, cli.ExitFailed, "another schedule")
+	pasteExpecting(t, ofSelection.err, "distlock rerun", cli.ExitFailed) // its times are Unknown
 }
 
 // The number of requests does not grow with that of the CronJobs, and the Jobs are listed once.

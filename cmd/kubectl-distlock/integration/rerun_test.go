@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/cmd/kubectl-distlock/internal/cli"
 	"github.com/distlock-dev/distlock/internal/diagnosis"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/remedy"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 	"github.com/distlock-dev/distlock/internal/workload"
 )
@@ -207,6 +208,37 @@ func TestRerun_Cooldown(t *testing.T) {
 	refused := rerunOf(digest).expectExit(t, cli.ExitFailed, "would cancel the run", "79200")
 	paste(t, strings.ReplaceAll(refused.err, "'", ""), "patch")
 	rerunOf(digest).expectSuccess(t)
+}
+
+// The settings of a key cannot be edited, and those of its parent apply to every key. So the remedy for a key begins with detaching it.
+func TestRerun_CooldownOfKey(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "tenants", fixture.Spec(v1alpha1.DistLockSpec{PerKey: true, MinHoldSeconds: 79200}))
+	hourly := func(s *batchv1.CronJobSpec) { s.Schedule, s.Suspend = "0 * * * *", new(true) }
+	billing(t, ns, "digest", "true", map[string]string{"lock": "tenants.a", "if-held": "Skip"}, hourly)
+	args := []string{"rerun", "cronjob/digest", "--scheduled", newYear}
+	advice := remedy.SuspendCooldownOfKey.Text("tenants")
+	distlock(t, ns, args...).expectExit(t, cli.ExitFailed, "would cancel the run", advice)
+
+	jobOn(t, ns, "earlier", "tenants.a", "true", 0)
+	untilJob(t, ns, "earlier", "complete", fixture.Complete)
+	key := untilLock(t, ns, "tenants.a", "in cooldown", func(l *v1alpha1.DistLock) bool { return l.Status.ClosedSeconds > 0 })
+	distlock(t, ns, args...).expectExit(t, cli.ExitFailed, advice)
+	patch(t, key, `{"metadata": {"ownerReferences": null}}`)
+	patch(t, key, `{"spec": {"minHoldSeconds": 0}}`)
+	name, _ := rerun(t, ns, args[1:]...)
+	expectOutcome(t, ns, name, v1alpha1.OutcomeSucceeded)
+}
+
+// A lock with a hub never grants a Job that names a pause, and that Job would keep its time in progress.
+func TestRerun_DuringPauseWithHub(t *testing.T) {
+	t.Parallel()
+	ns := testEnv.Namespace(t)
+	lockIn(t, ns, "ledger", fixture.Spec(v1alpha1.DistLockSpec{Hub: &v1alpha1.Hub{Name: "hub"}}))
+	billing(t, ns, "billing", "true", nil)
+	distlock(t, ns, "rerun", "cronjob/billing", "--scheduled", newYear, "--during-pause=repair").expectExit(t, cli.ExitUsage, "has a hub")
+	expectNoJobs(t, ns)
 }
 
 // A rerun says that a pause blocks it. With the pause's ID, it runs once the Job without that ID is gone, and the lock stays paused.

@@ -62,7 +62,14 @@ func (r *rerunner) checkCooldown(ctx context.Context, cronJob *batchv1.CronJob, 
 		return nil
 	}
 	return cli.ExitWith(cli.ExitFailed, "no Job was created, because a rerun starts the cooldown of DistLock %q, which would cancel the run of CronJob %q at %s. %s",
-		lock.Name, cronJob.Name, inUTC(next), r.cluster.Qualify(remedy.SuspendCooldown.Text(lock.Spec.MinHoldSeconds, lock.Namespace, lock.Name)))
+		lock.Name, cronJob.Name, inUTC(next), r.remedyForCooldown(lock))
+}
+
+func (r *rerunner) remedyForCooldown(lock *v1alpha1.DistLock) string {
+	if parent := protocol.ParentRef(lock); parent != nil {
+		return remedy.SuspendCooldownOfKey.Text(parent.Name)
+	}
+	return r.cluster.Qualify(remedy.SuspendCooldown.Text(lock.Spec.MinHoldSeconds, lock.Namespace, lock.Name))
 }
 
 // nextGrant returns bounds on when the minimum hold time of a lock lets it be granted again.

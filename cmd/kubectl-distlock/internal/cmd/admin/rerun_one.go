@@ -103,18 +103,18 @@ func (r *rerunner) explainMissingRun(ctx context.Context, name string, cause err
 	if err != nil {
 		return err
 	}
-	args := []string{"cronjob/" + cronJobName, "--scheduled=" + inUTC(at)}
+	args := []string{"--scheduled=" + inUTC(at)}
 	if judged.needsForce() && !r.force {
 		return cli.ExitWith(cli.ExitFailed, missing+"The work of the time in its name may have succeeded: %s. To rerun it anyway: %s",
-			name, c.Namespace, judged.Why, r.suggestRerun(append(args, "--force")...))
+			name, c.Namespace, judged.Why, r.suggestRerun(cronJob, append(args, "--force")...))
 	}
-	return cli.ExitWith(cli.ExitFailed, missing+"To rerun the time in its name: %s", name, c.Namespace, r.suggestRerun(args...))
+	return cli.ExitWith(cli.ExitFailed, missing+"To rerun the time in its name: %s", name, c.Namespace, r.suggestRerun(cronJob, args...))
 }
 
-// suggestRerun returns a rerun command with other times, and the remaining flags of this one.
-func (r *rerunner) suggestRerun(args ...string) string {
-	command := append([]string{"rerun"}, args...)
-	if r.timeZone != "" {
+// suggestRerun returns a rerun command for one CronJob with other times, and the remaining flags of this one that apply to it.
+func (r *rerunner) suggestRerun(cronJob *batchv1.CronJob, args ...string) string {
+	command := append([]string{"rerun", "cronjob/" + cronJob.Name}, args...)
+	if r.timeZone != "" && cronJob.Spec.TimeZone == nil {
 		command = append(command, "--time-zone="+r.timeZone)
 	}
 	if r.duringPause != "" {
@@ -134,10 +134,14 @@ func (t judgedTime) isRunOnce() bool { return evidence.OnceNameOf(t.runs.CronJob
 // needsForce applies to a time that the user has named. Without a run-once name, that is a request to repeat its work.
 func (t judgedTime) needsForce() bool { return t.State == evidence.Unknown && t.isRunOnce() }
 
+func (t judgedTime) hasHub() bool { return t.runs.Lock != nil && t.runs.Lock.Spec.Hub != nil }
+
 // rerunTime creates the rerun of a time that the user has named, unless its state forbids that.
 func (r *rerunner) rerunTime(ctx context.Context, t judgedTime) error {
 	c, cronJob := r.cluster, t.runs.CronJob
 	switch {
+	case r.duringPause != "" && t.hasHub(): // see protocol.ErrPausedAtHub
+		return cli.UsageError("--during-pause: DistLock %q has a hub, so no Job of this cluster can pass the pause %q: remove the flag", t.runs.Lock.Name, r.duringPause)
 	case t.State == evidence.InProgress && r.waitsWithoutPause(t.Job):
 		return r.explainWaitWithoutPause(t.Job)
 	case t.State == evidence.InProgress:

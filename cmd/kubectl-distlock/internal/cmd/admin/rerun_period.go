@@ -186,11 +186,11 @@ func (r *rerunner) explainOtherSchedule(cronJob *batchv1.CronJob, off time.Time,
 	if since.After(p.until) {
 		return cli.ExitWith(cli.ExitFailed, message, cronJob.Name, inUTC(off))
 	}
-	args := []string{"cronjob/" + cronJob.Name, "--since=" + inUTC(since)}
+	args := []string{"--since=" + inUTC(since)}
 	if r.until != "" {
 		args = append(args, "--until="+inUTC(p.until))
 	}
-	return cli.ExitWith(cli.ExitFailed, message+". For the later times: %s", cronJob.Name, inUTC(off), r.suggestRerun(args...))
+	return cli.ExitWith(cli.ExitFailed, message+". For the later times: %s", cronJob.Name, inUTC(off), r.suggestRerun(cronJob, args...))
 }
 
 // printStretches prints the table. It goes to standard error if the output is objects.
