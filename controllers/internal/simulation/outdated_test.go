@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -67,6 +68,9 @@ func TestBacklog_ReportedAndCleared(t *testing.T) {
 			w.local.editCronJob(s.named("CronJob", args).(*batchv1.CronJob), func(s *batchv1.CronJobSpec) { s.ConcurrencyPolicy = batchv1.ForbidConcurrent })
 		})
 		w.within(0, "the backlog has a bound", func() bool { return !s.user.reports(diagnosis.BacklogUnbounded) })
+		if said := s.user.said(); !strings.Contains(said, "their work is lost") || !strings.Contains(said, "subcommand rerun") {
+			w.failf("the remedy does not say what becomes of the deleted runs' work:\n%s", said)
+		}
 		s.follow(remedy.ClearBacklog, s.deleteWaitingRuns)
 		w.runFor(5 * time.Second)
 		w.within(0, "the backlog is gone", func() bool { return !isReported() })

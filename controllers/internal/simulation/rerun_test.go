@@ -73,6 +73,35 @@ func TestRerun_Reports(t *testing.T) {
 	})
 }
 
+// Reruns that are created a second apart, as the plugin does, start in that order although the controller restarts meanwhile. A
+// failure does not stop the later ones.
+func TestRerun_OrderSurvivesRestart(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		cronJob := w.local.createCronJob("billing", "a")
+		order := []*request{w.local.start(request{kind: claim, locks: "a", duration: 10 * time.Second})}
+		for _, daysAgo := range []int{5, 4, 3, 2, 1} {
+			rerun := request{kind: job, locks: "a", once: "billing", cronJob: cronJob, manual: true, rerun: true}
+			rerun.scheduledTime = time.Now().AddDate(0, 0, -daysAgo).Unix()
+			if daysAgo == 3 {
+				w.local.crashControllers()
+				rerun.failures = 1
+			}
+			order = append(order, w.local.submit(rerun))
+			w.runFor(time.Second)
+		}
+		w.local.startControllers()
+		w.within(2*time.Minute, "the last rerun ends", order[len(order)-1].ended)
+		for i, r := range order[1:] {
+			if previous := order[i]; !r.started() || r.runs[0].began <= previous.runs[0].began {
+				w.failf("%s has not started after %s", r.name, previous.name)
+				return
+			}
+		}
+	})
+}
+
 // The recorded period of a name survives a restart of the controller. Only the hub has one for a hub lock, and a lock that joins a
 // hub ends its own.
 func TestRerun_RecordedPeriod(t *testing.T) {
