@@ -73,6 +73,24 @@ func TestRerun_Reports(t *testing.T) {
 	})
 }
 
+// The history says that a run-once run was deleted while it was waiting, as by the remedy for a backlog. Such a run has done no
+// work, even if the cause of its deletion is unknown.
+func TestRerun_HistoryOfDeletedRun(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		w.withLocks(spec{Remember: 10}, "a")
+		histories := &sharedStore{objects: store{}, loseEvery: 3}
+		w.local.recordHistory(histories)
+		w.local.start(request{kind: claim, locks: "a", duration: time.Hour})
+		cronJob := w.local.createCronJob("billing", "a")
+		w.local.queue(request{kind: job, locks: "a", once: "billing", cronJob: cronJob, scheduledTime: time.Now().Unix()}).deleteJob(false)
+		w.runFor(3 * time.Minute)
+		if runs := w.storedHistory(histories).Runs; len(runs) != 1 || runs[0].Reason != v1alpha1.RunDeletedUnstarted {
+			w.failf("the history has the runs %+v", runs)
+		}
+	})
+}
+
 // Reruns that are created a second apart, as the plugin does, start in that order although the controller restarts meanwhile. A
 // failure does not stop the later ones.
 func TestRerun_OrderSurvivesRestart(t *testing.T) {

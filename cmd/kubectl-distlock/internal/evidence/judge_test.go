@@ -79,6 +79,12 @@ func TestJudge_States(t *testing.T) {
 			at := metav1.NewTime(l.due(1))
 			l.History.Runs = append(l.History.Runs, v1alpha1.PastRuns{CronJob: "billing", Outcome: v1alpha1.OutcomeUnknown, Runs: 1, First: at, Last: at})
 		}},
+		"deleted while it was waiting": {remember: 100, days: "s-", want: "DM", after: func(l *life) {
+			at := metav1.NewTime(l.due(1))
+			l.History.Runs = append(l.History.Runs, v1alpha1.PastRuns{
+				CronJob: "billing", Outcome: v1alpha1.OutcomeUnknown, Reason: v1alpha1.RunDeletedUnstarted, Runs: 1, First: at, Last: at,
+			})
+		}},
 		"a shared name": {remember: 100, days: "sf", want: "DU", after: func(l *life) {
 			l.record(workAt(l.due(1)))
 			l.Jobs[0].Status.Conditions[0].Reason = v1alpha1.ReasonOnceNameShared

@@ -154,6 +154,8 @@ func (s sighting) with(e ending) sighting {
 		s.success = e.subject + " has found it done"
 	case predicates[e.outcome] != "":
 		s.failure = e.subject + " " + predicates[e.outcome]
+	case e.outcome == v1alpha1.OutcomeUnknown && e.reason == v1alpha1.RunDeletedUnstarted:
+		s.failure = e.subject + " " + predicates[v1alpha1.OutcomeDeleted]
 	default: // also an outcome of a later version
 		s.endIsUnknown = true
 	}
