@@ -22,6 +22,8 @@ type jobQueue struct {
 	holder           *batchv1.Job
 	pod              *corev1.Pod // of the holder
 	created, waiting int
+	// createsSuspended is for a queue in which nothing else suspends a new Job.
+	createsSuspended bool
 	// onComplete is called in each handover as soon as the holder is Complete.
 	onComplete func() error
 }
@@ -44,8 +46,14 @@ func newJobQueue(ctx context.Context, s *testbed, lock string) (*jobQueue, error
 // nextJob returns the next Job to create. If Kueue is installed, it needs the whole quota.
 func (q *jobQueue) nextJob() *batchv1.Job {
 	q.created++
-	return newQueuedJob(q.namespace, fmt.Sprint("job-", q.created), q.lock)
+	job := newQueuedJob(q.namespace, queuedJobName(q.created), q.lock)
+	if q.createsSuspended {
+		job.Spec.Suspend = new(true)
+	}
+	return job
 }
+
+func queuedJobName(number int) string { return fmt.Sprint("job-", number) }
 
 // newQueuedJob returns a Job that requests a lock or, if lock is empty, a share of Kueue's quota.
 func newQueuedJob(namespace, name, lock string) *batchv1.Job {

@@ -1,105 +1,146 @@
 package main
 
+// One garbage collection costs the API server more CPU time than several Jobs do, and an idle API server also uses some. So each
+// row has many Jobs, in queues that run side by side, and the idle usage is subtracted. The contenders take turns, so that other
+// load affects them equally and they do not affect each other.
+
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"slices"
 	"time"
 
-	"github.com/distlock-dev/distlock/test/ecosystem/kueue"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/distlock-dev/distlock/internal/testing/faults"
 )
 
-// contender is a way to run Jobs one at a time, on its own control plane.
-type contender struct {
-	*jobQueue
-	label string
-	pid   int // of its controller, or 0 if there is no queue
-}
+const (
+	jobsPerQueueAndTurn = 3
+	jobsPerTurn         = jobsPerQueueAndTurn * queuesPerContender
+	minJobsPerRow       = 60
+	// timedHandovers are measured in one queue while the others rest, so that they do not compete for the CPU.
+	timedHandovers = 5
 
-// measureKueue compares DistLock with stock Kueue, and with Jobs that are created when the previous one is Complete.
+	idleWindows = 3
+	idleWindow  = 8 * time.Second
+)
+
+// measureKueue compares DistLock with stock Kueue, and with Jobs that have no queue.
 func measureKueue(ctx context.Context, s *testbed) error {
-	gated, err := newJobQueue(ctx, s, lockName)
+	all, err := s.startContenders(ctx)
 	if err != nil {
 		return err
 	}
-	bare, err := s.withoutDistLock(ctx)
-	if err != nil {
-		return err
-	}
-	none, err := newJobQueue(ctx, bare, "")
-	if err != nil {
-		return err
-	}
-	none.onComplete = func() error { return none.Client().Create(ctx, none.nextJob()) }
-	all := []contender{{none, "No queue", 0}, {gated, "DistLock", s.controller.Process().PID()}}
-	for _, strategy := range []string{"StrictFIFO", "BestEffortFIFO"} {
-		c, err := s.startKueue(ctx, strategy)
-		if err != nil {
+	for _, waiting := range []int{1, 100} {
+		for _, c := range all[1:] {
+			if err := c.inEachQueue(func(q *jobQueue) error { return q.fill(ctx, waiting) }); err != nil {
+				return fmt.Errorf("%s: %w", c.label, err)
+			}
+		}
+		if err := timeHandovers(ctx, all, waiting); err != nil {
 			return err
 		}
-		all = append(all, c)
-	}
-	for _, waiting := range []int{1, 100, 1000} {
-		if err := compareQueues(ctx, all, waiting); err != nil {
+		if err := compareUsage(ctx, all, waiting); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// startKueue starts a control plane with Kueue, a quota for one Job and the given queueing strategy.
-func (s *testbed) startKueue(ctx context.Context, strategy string) (contender, error) {
-	on, err := s.withoutDistLock(ctx)
-	if err != nil {
-		return contender{}, err
-	}
-	controller, err := kueue.Start(ctx, on.Env, on.Dir(), "", os.Stderr) // it ends with ctx
-	if err != nil {
-		return contender{}, err
-	}
-	if err := kueue.CreateQueue(ctx, on.Env, on.namespace, lockName, strategy, 1); err != nil {
-		return contender{}, err
-	}
-	q, err := newJobQueue(ctx, on, "")
-	return contender{q, "Kueue, " + strategy, controller.PID()}, err
+func (c *contender) row(waiting int) string {
+	return fmt.Sprintf("%s, %d waiting in each queue", c.label, waiting)
 }
 
-// compareQueues measures a tenth of -n Jobs in each queue, after one to warm up. The queues alternate after every Job,
-// so that other load affects them equally and they do not affect each other. The first must be without a queue.
-func compareQueues(ctx context.Context, all []contender, waiting int) error {
-	for _, c := range all[1:] {
-		if err := c.fill(ctx, waiting); err != nil {
-			return err
+func (c *contender) inEachQueue(work func(*jobQueue) error) error {
+	var group errgroup.Group
+	for _, q := range c.queues {
+		group.Go(func() error { return work(q) })
+	}
+	return group.Wait()
+}
+
+func timeHandovers(ctx context.Context, all []*contender, waiting int) error {
+	for range timedHandovers {
+		for _, c := range all {
+			fromPod, fromComplete, err := c.queues[0].handOver(ctx)
+			if err != nil {
+				return fmt.Errorf("%s: %w", c.label, err)
+			}
+			c.record(c.row(waiting), "Handover from the pod's end, ms", ms(fromPod))
+			c.record(c.row(waiting), "From Complete, ms", ms(fromComplete))
 		}
 	}
-	row := func(c contender) string { return fmt.Sprintf("%s, %d waiting", c.label, waiting) }
-	jobs := max(*samples/10, 2)
-	cpu := make([]time.Duration, len(all))
-	for job := range 1 + jobs {
+	return nil
+}
+
+// compareUsage runs about -n Jobs for each contender. The first contender must have no queue.
+func compareUsage(ctx context.Context, all []*contender, waiting int) error {
+	idle, err := idleUsage(ctx, all)
+	if err != nil {
+		return err
+	}
+	turns := max(*samples, minJobsPerRow) / jobsPerTurn
+	total := make([]usage, len(all))
+	for range turns {
 		for i, c := range all {
-			// This covers every step of a Job once: one is created, one starts, and one completes and is deleted.
-			before, beforeErr := cpuTime(c.APIServer.PID())
-			fromPod, fromComplete, err := c.handOver(ctx)
-			err = errors.Join(err, c.awaitQuiet(ctx))
-			after, afterErr := cpuTime(c.APIServer.PID())
-			if err := errors.Join(beforeErr, err, afterErr); err != nil {
-				return fmt.Errorf("%s: %w", row(c), err)
+			turn, err := c.usageDuring(ctx, func() error { return c.takeTurn(ctx) })
+			if err != nil {
+				return fmt.Errorf("%s: %w", c.label, err)
 			}
-			if job > 0 {
-				cpu[i] += after - before
-				c.record(row(c), "Handover from the pod's end, ms", ms(fromPod))
-				c.record(row(c), "From Complete, ms", ms(fromComplete))
-			}
+			total[i] = total[i].plus(turn)
 		}
 	}
-	var err error
+	jobs := float64(turns * jobsPerTurn)
+	withoutQueue := total[0].above(idle[0])
 	for i, c := range all {
-		c.record(row(c), "API server CPU per Job, ms", ms(cpu[i])/float64(jobs)) // the mean, because samples have a resolution of 10 ms
-		c.record(row(c), "Relative CPU", ms(cpu[i])/ms(cpu[0]))
+		u := total[i].above(idle[i])
+		c.record(c.row(waiting), "API server CPU per Job, ms", u.cpu/jobs)
+		c.record(c.row(waiting), "Added CPU per Job, ms", (u.cpu-withoutQueue.cpu)/jobs)
+		c.record(c.row(waiting), "Writes per Job", u.writes/jobs)
+		c.record(c.row(waiting), "Allocated per Job, MiB", u.allocated/jobs/(1<<20))
 		if c.pid != 0 {
-			err = errors.Join(err, c.recordMemory(row(c), c.pid))
+			err = errors.Join(err, c.recordMemory(c.row(waiting), c.pid))
 		}
 	}
 	return err
+}
+
+// takeTurn covers every step of each Job once: in each handover, one Job is created, one starts, and one completes and is deleted.
+func (c *contender) takeTurn(ctx context.Context) error {
+	err := c.inEachQueue(func(q *jobQueue) error {
+		for range jobsPerQueueAndTurn {
+			if _, _, err := q.handOver(ctx); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return errors.Join(err, c.awaitQuiet(ctx))
+}
+
+// idleUsage returns each contender's usage in the quietest of several periods, which is one without a garbage collection.
+func idleUsage(ctx context.Context, all []*contender) ([]usage, error) {
+	idle := make([]usage, len(all))
+	var group errgroup.Group
+	for i, c := range all {
+		group.Go(func() error {
+			var windows []usage
+			for range idleWindows {
+				window, err := c.usageDuring(ctx, func() error {
+					faults.Pause(ctx, idleWindow)
+					return ctx.Err()
+				})
+				if err != nil {
+					return err
+				}
+				windows = append(windows, window)
+			}
+			idle[i] = slices.MinFunc(windows, func(a, b usage) int { return cmp.Compare(a.cpu, b.cpu) })
+			return nil
+		})
+	}
+	return idle, group.Wait()
 }

@@ -11,6 +11,7 @@ import (
 	"k8s.io/client-go/discovery"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/distlock-dev/distlock/internal/testing/assets"
 	"github.com/distlock-dev/distlock/internal/testing/cluster"
 	"github.com/distlock-dev/distlock/internal/testing/env"
 	"github.com/distlock-dev/distlock/internal/testing/faults"
@@ -23,6 +24,7 @@ type testbed struct {
 	*env.Env
 	*results
 	phase      string
+	version    checkout
 	controller *faults.Replica
 	namespace  string
 	etcdURL    string         // with the same latency as for the API server
@@ -43,11 +45,26 @@ var phaseOptions = map[string][]func(*cluster.Options){
 // logRequests enables the request log, which awaitQuiet needs. It would slow the other phases, and distort a profile.
 func logRequests(o *cluster.Options) { o.APIServerArgs = []string{"--vmodule=httplog=3"} }
 
+// checkout is a version of DistLock.
+type checkout struct {
+	tree string
+	// controller is the path of its program. If that is empty, this tree's controller is built.
+	controller string
+}
+
 // newTestbed starts a testbed for a phase.
 func newTestbed(ctx context.Context, r *results, phase string) (*testbed, error) {
-	s := &testbed{results: r, phase: phase}
+	root, err := assets.Root()
+	if err != nil {
+		return nil, err
+	}
+	return newTestbedOf(ctx, checkout{tree: root}, r, phase)
+}
+
+func newTestbedOf(ctx context.Context, version checkout, r *results, phase string) (*testbed, error) {
+	s := &testbed{results: r, phase: phase, version: version}
 	proxyEtcd := func(o *cluster.Options) { o.EtcdProxy = s.delayWrites }
-	e, err := env.Start(ctx, append(slices.Clone(phaseOptions[phase]), proxyEtcd)...)
+	e, err := env.StartFrom(ctx, version.tree, append(slices.Clone(phaseOptions[phase]), proxyEtcd)...)
 	if err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
@@ -85,7 +102,7 @@ func (s *testbed) setUp(ctx context.Context) error {
 
 // startReplica starts a controller that stops with the testbed, and does not wait for it.
 func (s *testbed) startReplica(ctx context.Context) (*faults.Replica, error) {
-	r, err := faults.NewReplica(ctx, s.Cluster, faults.ReplicaOptions{Flags: []string{env.WithoutWebhook}})
+	r, err := faults.NewReplica(ctx, s.Cluster, faults.ReplicaOptions{Path: s.version.controller, Flags: []string{env.WithoutWebhook}})
 	if err != nil {
 		return nil, err
 	}
