@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# A non-root image with the static controller, and the plugin for sidecars (docs/tasks/agent.md). For several platforms:
+# A non-root image with the static controller, and the plugin for sidecars (docs/services/agent.md). For several platforms:
 # docker buildx build --platform linux/amd64,linux/arm64 .
 FROM gcr.io/distroless/static:nonroot AS base
 LABEL org.opencontainers.image.source=https://github.com/distlock-dev/distlock \

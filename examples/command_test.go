@@ -12,7 +12,7 @@ import (
 
 // The walkthrough for commands prints what its page shows.
 func TestCommand_DocumentedWalkthrough(t *testing.T) {
-	const path = "docs/tasks/applications.md"
+	const path = "docs/scripts/commands.md"
 	out, err := in(t, testEnv.Namespace(t), "sh", "-ec", env.Commands(t, path, "run")).Output()
 	fixture.Must(t, err)
 	page, err := os.ReadFile("../" + path)

@@ -23,7 +23,7 @@ import (
 // firstBlock returns the first code block in a language from a task page. For an excerpt, it returns the whole file.
 func firstBlock(t *testing.T, name, language string) string {
 	t.Helper()
-	page := env.ExpandedPage(t, "docs/tasks/"+name)
+	page := env.ExpandedPage(t, "docs/services/"+name)
 	return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(page)[1]
 }
 

@@ -165,7 +165,7 @@ func TestOperator_PageMatchesExample(t *testing.T) {
 	leader, err := os.ReadFile("operator/leader.go")
 	fixture.Must(t, err)
 	source := string(reconciler) + string(leader)
-	page, err := os.ReadFile("../docs/tasks/operator.md")
+	page, err := os.ReadFile("../docs/services/operator.md")
 	fixture.Must(t, err)
 	blocks := strings.Split(string(page), "```go\n")[1:]
 	if len(blocks) == 0 {

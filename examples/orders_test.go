@@ -31,7 +31,7 @@ func TestOrders_DocumentedWalkthrough(t *testing.T) {
 		t.Fatalf("found %d of the example's 2 documented functions", len(functions))
 	}
 	token := regexp.MustCompile(`token \d+`)
-	page := token.ReplaceAllString(read("../docs/tasks/go.md"), "")
+	page := token.ReplaceAllString(read("../docs/services/go.md"), "")
 	for _, want := range append(functions, read("orders/lock.yaml"), "```text\n"+output+"```") {
 		if !strings.Contains(page, token.ReplaceAllString(want, "")) {
 			t.Errorf("the page lacks\n%s", want)

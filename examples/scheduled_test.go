@@ -42,7 +42,7 @@ var scheduledScripts = map[string]func(*testing.T) string{
 	"nightly/go":      func(*testing.T) string { return fmt.Sprint("nightly -at ", nightlyTime) },
 	"invoices/python": func(t *testing.T) string { return pythonTask(t, "2027-03-01T23:00:00") },
 	"invoices/shell": func(t *testing.T) string {
-		command := regexp.MustCompile(`kubectl distlock (run invoices .*)`).FindStringSubmatch(readFile(t, "../docs/tasks/scheduler.md"))
+		command := regexp.MustCompile(`kubectl distlock (run invoices .*)`).FindStringSubmatch(readFile(t, "../docs/services/scheduler.md"))
 		return "kubectl-distlock " + command[1]
 	},
 }

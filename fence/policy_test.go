@@ -198,9 +198,9 @@ func TestPolicy_NotInstalledByDefault(t *testing.T) {
 func TestPolicy_DocumentedCommands(t *testing.T) {
 	ns := testEnv.Namespace(t)
 	root := env.Root(t)
-	testEnv.Shell(t, root, ns, env.Commands(t, "docs/tasks/fencing.md", "install"))
+	testEnv.Shell(t, root, ns, env.Commands(t, "docs/locks/fencing.md", "install"))
 	testEnv.Shell(t, root, ns, "kubectl apply -f config/samples/fenced.yaml")
-	write := "total=100 DISTLOCK_FENCING_TOKEN=%s\n" + env.Commands(t, "docs/tasks/fencing.md", "patch")
+	write := "total=100 DISTLOCK_FENCING_TOKEN=%s\n" + env.Commands(t, "docs/locks/fencing.md", "patch")
 	testEnv.Shell(t, root, ns, fmt.Sprintf(write, "7"))
 	out, err := testEnv.TryShell(t.Context(), t, root, ns, fmt.Sprintf(write, "6"))
 	if err == nil || !strings.Contains(out, isStale) {
@@ -213,7 +213,7 @@ func TestPolicy_DocumentedCommands(t *testing.T) {
 	}
 }
 
-// The limit that Stamp and docs/tasks/fencing.md name, and the way around it.
+// The limit that Stamp and docs/locks/fencing.md name, and the way around it.
 func TestPolicy_CustomResourceStatus(t *testing.T) {
 	l := &v1alpha1.DistLock{ObjectMeta: metav1.ObjectMeta{
 		Namespace: testEnv.Namespace(t), Name: "fenced",

@@ -13,7 +13,7 @@ import (
 // If new holders are rejected too, the mark comes from another lock. Either several keys of a
 // per-key lock share one resource name, or the data has outlived its lock, as after a copy to
 // another environment or a move to a new cluster. For the remedies, see
-// https://github.com/distlock-dev/distlock/blob/main/docs/tasks/transactions.md#when-valid-holders-are-rejected
+// https://github.com/distlock-dev/distlock/blob/main/docs/services/transactions.md#when-valid-holders-are-rejected
 var ErrStaleToken = errors.New("stale fencing token")
 
 // StaleTokenError describes a rejected token. It matches [ErrStaleToken].

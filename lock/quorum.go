@@ -12,7 +12,7 @@ import (
 )
 
 // Quorum acquires locks in a majority of clusters, so a hold survives the loss of a minority.
-// It suits long holds. Read docs/advanced/quorum.md before restoring a cluster. It is safe
+// It suits long holds. Read docs/services/quorum.md before restoring a cluster. It is safe
 // for concurrent use.
 type Quorum struct {
 	members quorum.Members

@@ -40,7 +40,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /**
- * Holds DistLocks through {@code kubectl distlock agent}. See docs/tasks/java.md in the DistLock repository.
+ * Holds DistLocks through {@code kubectl distlock agent}. See docs/services/java.md in the DistLock repository.
  *
  * <pre>{@code
  * DistLock.run("orders", new DistLock.Options().key(orderId).waitSeconds(30), hold -> charge(orderId, hold.token()));

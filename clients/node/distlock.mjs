@@ -1,4 +1,4 @@
-// Holds DistLocks through `kubectl distlock agent`. See docs/tasks/node.md in the DistLock repository.
+// Holds DistLocks through `kubectl distlock agent`. See docs/services/node.md in the DistLock repository.
 //
 //   await distlock.hold("orders", { key: orderId, waitSeconds: 30 }, ({ token, signal }) => charge(orderId, token, signal));
 //

@@ -60,7 +60,7 @@ rules:
   resources: [lockclaims]
   verbs: [get, list, watch, create, patch, delete]
 ---
-# For the service account of a member cluster (docs/tasks/multi-cluster.md). When bound in that member's namespace, it
+# For the service account of a member cluster (docs/locks/multi-cluster.md). When bound in that member's namespace, it
 # grants access only to the member's own claims.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -1,5 +1,5 @@
 # Runs a command under a lock, in an image that lacks the plugin. Put in your own image and command.
-# See docs/tasks/applications.md.
+# See docs/scripts/commands.md.
 apiVersion: v1
 kind: Pod
 metadata:

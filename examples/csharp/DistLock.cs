@@ -10,7 +10,7 @@ using System.Text.Json.Nodes;
 using System.Threading;
 using System.Threading.Tasks;
 
-/// <summary>Runs a function under a lock, through `kubectl distlock agent` (docs/tasks/agent.md).</summary>
+/// <summary>Runs a function under a lock, through `kubectl distlock agent` (docs/services/agent.md).</summary>
 public static class DistLock
 {
     public sealed class Busy(string message) : Exception(message); // The lock is held. The function has not run.

@@ -7,7 +7,7 @@ import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpResponse.BodyHandlers;
 
 /**
- * Books entries while holding the DistLock ledger, using the agent (docs/tasks/agent.md). It writes each entry to
+ * Books entries while holding the DistLock ledger, using the agent (docs/services/agent.md). It writes each entry to
  * $STORE, which must reject stale fencing tokens.
  *
  * <pre>
@@ -18,7 +18,7 @@ import java.net.http.HttpResponse.BodyHandlers;
 public class Ledger {
   static final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
 
-  /** Sends the token so that the store can reject a late write. For SQL, see docs/tasks/transactions.md. */
+  /** Sends the token so that the store can reject a late write. For SQL, see docs/services/transactions.md. */
   static void book(String entry, long token) throws IOException, InterruptedException {
     var request = HttpRequest.newBuilder(URI.create(System.getenv("STORE")))
         .header("Fencing-Token", Long.toString(token))

@@ -1,5 +1,5 @@
 # Runs a leader and a standby. Put in your own image.
-# See docs/tasks/leader-election.md.
+# See docs/services/leader-election.md.
 apiVersion: distlock.dev/v1alpha1
 kind: DistLock
 metadata:

@@ -1,5 +1,5 @@
 # A Job that leaves its lock paused if it fails. Put in your own image, command and resources.
-# Create the lock and apply pipelines/role.yaml first. See docs/tasks/pause.md.
+# Create the lock and apply pipelines/role.yaml first. See docs/locks/pause.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

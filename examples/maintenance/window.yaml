@@ -1,5 +1,5 @@
 # Pauses a lock from 01:30 to 06:00 every Sunday. Create the lock and apply pipelines/role.yaml first.
-# See docs/tasks/pause.md.
+# See docs/locks/pause.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

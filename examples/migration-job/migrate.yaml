@@ -1,5 +1,5 @@
 # Runs the migration that the pods in shop.yaml wait for. Put in your own image and command.
-# See docs/tasks/migration-job.md.
+# See docs/services/migration-job.md.
 apiVersion: batch/v1
 kind: Job
 metadata:

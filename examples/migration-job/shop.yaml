@@ -1,5 +1,5 @@
 # Each pod waits until the Job in migrate.yaml has succeeded. Put in your own image and probe.
-# See docs/tasks/migration-job.md.
+# See docs/services/migration-job.md.
 apiVersion: distlock.dev/v1alpha1
 kind: DistLock
 metadata:

@@ -1,5 +1,5 @@
 # Each pod migrates under a lock before it starts. Put in your own image and command.
-# See docs/tasks/migrations.md.
+# See docs/services/migrations.md.
 apiVersion: distlock.dev/v1alpha1
 kind: DistLock
 metadata:

@@ -1,5 +1,5 @@
 // Command nightly is a batch that must succeed once a day. cron starts it on two servers at 23:00 UTC.
-// Set cron's time zone to UTC, as docs/tasks/scheduler.md shows.
+// Set cron's time zone to UTC, as docs/services/scheduler.md shows.
 //
 // A held lock does not mean that the work will be done, because its holder can fail or can already have crashed.
 // Each server therefore waits for the lock, and skips the run only if the lock records it as done. The command

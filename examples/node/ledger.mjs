@@ -1,11 +1,11 @@
 #!/usr/bin/env node
-// Books entries while holding the DistLock ledger, using the agent (docs/tasks/agent.md).
+// Books entries while holding the DistLock ledger, using the agent (docs/services/agent.md).
 //
 // ledger.mjs ENTRY...    writes each entry to $STORE, which must reject stale fencing tokens
 import * as distlock from "../../clients/node/distlock.mjs"; // or "distlock", if you have installed the package
 
 /**
- * Sends the token so that the store can reject a late write. For SQL, see docs/tasks/transactions.md.
+ * Sends the token so that the store can reject a late write. For SQL, see docs/services/transactions.md.
  * @param {string} entry
  * @param {distlock.Hold} hold
  */

@@ -1,5 +1,5 @@
 # Attempts a report every hour, until it has succeeded on that day. Put in your own image and program.
-# See docs/tasks/once-a-day.md.
+# See docs/jobs/once-a-day.md.
 apiVersion: distlock.dev/v1alpha1
 kind: DistLock
 metadata:

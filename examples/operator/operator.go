@@ -1,4 +1,4 @@
-// Package operator has the functions with which a reconciler holds a lock. See docs/tasks/operator.md.
+// Package operator has the functions with which a reconciler holds a lock. See docs/services/operator.md.
 package operator
 
 import (

@@ -1,4 +1,4 @@
-"""A Django view that charges each order once (docs/tasks/transactions.md)."""
+"""A Django view that charges each order once (docs/services/transactions.md)."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-// Charges each order once (docs/tasks/transactions.md).
+// Charges each order once (docs/services/transactions.md).
 import * as distlock from "distlock";
 
 /** Another holder has stored its token in the order. */

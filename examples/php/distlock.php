@@ -1,5 +1,5 @@
 <?php
-// Runs a function under a lock, through `kubectl distlock agent` (docs/tasks/agent.md).
+// Runs a function under a lock, through `kubectl distlock agent` (docs/services/agent.md).
 
 declare(strict_types=1);
 

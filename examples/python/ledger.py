@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Books entries while holding the DistLock ledger, using the agent (docs/tasks/agent.md).
+"""Books entries while holding the DistLock ledger, using the agent (docs/services/agent.md).
 
 ledger.py ENTRY...    writes each entry to $STORE, which must reject stale fencing tokens
 """
@@ -15,7 +15,7 @@ import distlock
 
 
 def book(entry: str, token: int) -> None:
-    """Sends the token so that the store can reject a late write. For SQL, see docs/tasks/transactions.md."""
+    """Sends the token so that the store can reject a late write. For SQL, see docs/services/transactions.md."""
     request = urllib.request.Request(os.environ["STORE"], entry.encode(), {"Fencing-Token": str(token)}, method="PUT")
     urllib.request.urlopen(request).close()
 

@@ -5,7 +5,7 @@ require "json"
 require "socket"
 require "uri"
 
-# Runs a block under a lock, through `kubectl distlock agent` (docs/tasks/agent.md). The types are in distlock.rbs.
+# Runs a block under a lock, through `kubectl distlock agent` (docs/services/agent.md). The types are in distlock.rbs.
 module DistLock
   class Busy < StandardError; end # The lock is held. The block has not run.
   class Unavailable < StandardError; end # The lock might be free. The block has not run.

@@ -1,4 +1,4 @@
-# Runs an application with the agent as its sidecar. Replace the two images. See docs/tasks/agent.md.
+# Runs an application with the agent as its sidecar. Replace the two images. See docs/services/agent.md.
 apiVersion: batch/v1
 kind: Job
 metadata:

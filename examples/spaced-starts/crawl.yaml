@@ -1,5 +1,5 @@
 # Runs five Jobs at once, and separates their starts by ten seconds. Replace the two images.
-# See docs/tasks/recipes.md.
+# See docs/jobs/recipes.md.
 apiVersion: distlock.dev/v1alpha1
 kind: DistLock
 metadata:

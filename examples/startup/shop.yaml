@@ -1,5 +1,5 @@
 # Starts the pods of a Deployment one at a time. Put in your own image and probes.
-# See docs/tasks/startup.md.
+# See docs/services/startup.md.
 apiVersion: distlock.dev/v1alpha1
 kind: DistLock
 metadata:

@@ -1,5 +1,5 @@
 # Holds a lock while a Task runs. Set distlock-image, and put in your own Task.
-# See docs/tasks/pipelines.md.
+# See docs/scripts/pipelines.md.
 apiVersion: tekton.dev/v1
 kind: PipelineRun
 metadata:

@@ -69,6 +69,6 @@ func checkNoStartDependsOnDistLock(ctx context.Context, c *cluster) error {
 		return err
 	}
 	return fmt.Errorf("nothing was changed, because these workloads could not start new pods without DistLock:\n  %s\n"+
-		"Remove those init containers, as in docs/tasks/startup.md#start-pods-without-the-controller, and let the rollouts finish. "+
+		"Remove those init containers, as in docs/services/startup.md#start-pods-without-the-controller, and let the rollouts finish. "+
 		"Then run `make undeploy` again", strings.Join(dependent, "\n  "))
 }

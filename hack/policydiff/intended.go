@@ -56,6 +56,23 @@ var intendedChanges = []intendedChange{
 			return isSet
 		},
 	},
+	{
+		policies: []string{"warn-workloads"},
+		reason:   "the page on startup locks has moved",
+		applies: func(r request) bool {
+			return slices.Contains([]string{"Deployment", "StatefulSet", "DaemonSet"}, r.kind().Kind) && hasAnnotations(r.Object)
+		},
+	},
+}
+
+// hasAnnotations reports whether an object or one of its templates has any annotation.
+func hasAnnotations(o object) bool {
+	for _, level := range levelsOf(o) {
+		if _, found, _ := unstructured.NestedFieldNoCopy(o, append(level, "metadata", "annotations")...); found {
+			return true
+		}
+	}
+	return false
 }
 
 // isMarkedRunOfCronJobController reports whether the CronJob controller's account creates a Job that looks like a rerun.

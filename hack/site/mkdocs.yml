@@ -9,7 +9,7 @@ theme:
   name: material
   font: false
   icon: {logo: material/lock}
-  features: [content.code.copy, navigation.footer, navigation.top, search.highlight]
+  features: [content.code.copy, navigation.footer, navigation.indexes, navigation.sections, navigation.top, search.highlight]
   palette:
   - media: "(prefers-color-scheme: light)"
     scheme: default

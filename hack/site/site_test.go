@@ -42,7 +42,7 @@ func TestSite_InBrowser_Slow(t *testing.T) {
 		page.Capture(t, "site-diagrams")
 	})
 	t.Run("phone", func(t *testing.T) {
-		page := b.Open(t, root+"tasks/run-once/")
+		page := b.Open(t, root+"jobs/run-once/")
 		page.Resize(t, 375)
 		page.Until(t, `document.querySelector("[data-clipboard-target]")`)
 		page.Until(t, "document.documentElement.scrollWidth <= 375")
@@ -90,24 +90,24 @@ func expectSearchResults(t *testing.T, page *browser.Page) {
 	const status = `document.querySelector(".md-search-result__meta").textContent`
 	page.Until(t, status+`.includes("Type to start")`)
 	for query, want := range map[string]string{
-		"priority":                 "tasks/priority/",
+		"priority":                 "jobs/priority/",
 		"job suspended":            "operations/troubleshooting/",
-		"semaphore":                "tasks/semaphore/",
-		"skip if running":          "tasks/skip/",
+		"semaphore":                "locks/semaphore/",
+		"skip if running":          "jobs/skip/",
 		"stuck":                    "operations/stuck-lock/",
-		"lease":                    "tasks/lease/",
-		"python":                   "tasks/python/",
-		"migration":                "tasks/migrations/",
-		"github actions":           "tasks/pipelines/",
+		"lease":                    "services/lease/",
+		"python":                   "services/python/",
+		"migration":                "services/migrations/",
+		"github actions":           "scripts/pipelines/",
 		"uninstall":                "getting-started/uninstall/",
 		"security":                 "operations/security/",
 		"rbac":                     "operations/rbac/",
 		"force unlock":             "operations/stuck-lock/",
-		"ttl":                      "tasks/time-limits/",
-		"read write lock":          "tasks/read-write/",
-		"kubectl lock":             "tasks/applications/",
+		"ttl":                      "locks/time-limits/",
+		"read write lock":          "locks/read-write/",
+		"kubectl lock":             "scripts/commands/",
 		"how do I release a lock":  "operations/stuck-lock/",
-		"singleton":                "tasks/leader-election/",
+		"singleton":                "services/leader-election/",
 		"controller down":          "operations/troubleshooting/",
 		"who holds the lock":       "operations/troubleshooting/",
 		"job never starts":         "operations/troubleshooting/",

@@ -1,5 +1,5 @@
 # Holds a DistLock from the start of a pipeline to its end. Each job needs kubectl-distlock and a kubeconfig, and a job that
-# needs the lock extends .distlock. See docs/tasks/pipelines.md for the variables.
+# needs the lock extends .distlock. See docs/scripts/pipelines.md for the variables.
 #
 # It needs more runner slots than waiting pipelines, because each waiting pipeline occupies one. If one job can do the work,
 # use `kubectl-distlock run` instead.

@@ -53,7 +53,7 @@ func configure(t *testing.T, dir string, settings map[string]string) {
 // documentedSettings returns the settings for each resource type in the integrations page.
 func documentedSettings(t *testing.T) map[string]string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "integrations.md"))
+	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "jobs", "integrations.md"))
 	fixture.Must(t, err)
 	settings := map[string]string{}
 	for _, block := range regexp.MustCompile(`(?s)\nresource "(\w+)" "\w+" \{\n {2}# \.{3}\n(.*?\n)\}`).FindAllStringSubmatch(string(page), -1) {

@@ -335,7 +335,7 @@ func TestAgent_DocumentedCurlRequest(t *testing.T) {
 	t.Parallel()
 	ns := newLedgerNamespace(t)
 	a := startAgent(t, ns)
-	request := strings.ReplaceAll(env.Commands(t, "docs/tasks/other-languages.md", "curl"), "127.0.0.1:7717", a.address)
+	request := strings.ReplaceAll(env.Commands(t, "docs/services/other-languages.md", "curl"), "127.0.0.1:7717", a.address)
 	httpProxy := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		t.Errorf("the proxy got %s %s, with the authorization %q", r.Method, r.URL, r.Header.Get("Authorization"))
 	}))
@@ -357,7 +357,7 @@ func TestAgent_DocumentedCurlRequest(t *testing.T) {
 
 	const withoutVarying = ` | sed 's/"id":"[^"]*"/ID/; s/[0-9.]//g'`
 	got := testEnv.Shell(t, t.TempDir(), ns, "echo '"+line+"'"+withoutVarying)
-	shown := testEnv.Shell(t, env.Root(t), ns, "grep '^{.id' docs/tasks/other-languages.md"+withoutVarying)
+	shown := testEnv.Shell(t, env.Root(t), ns, "grep '^{.id' docs/services/other-languages.md"+withoutVarying)
 	if got != shown {
 		t.Errorf("the agent responds with %s, but the page shows %s", got, shown)
 	}

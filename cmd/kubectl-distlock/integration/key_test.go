@@ -137,7 +137,7 @@ func TestPerKey_KeysFollowParent(t *testing.T) {
 	untilPageHas(t, ns, "Detached Keys: orders.created, orders.vip", "describe", "orders")
 	distlock(t, ns, "doctor").expectExit(t, cli.ExitFailed, "orders.vip does not follow its parent") // it finds no Deployment here
 
-	testEnv.Shell(t, t.TempDir(), ns, env.Commands(t, "docs/tasks/per-key.md", "reattach"))
+	testEnv.Shell(t, t.TempDir(), ns, env.Commands(t, "docs/locks/per-key.md", "reattach"))
 	hasCapacity("orders.vip", 1)
 	distlock(t, ns, "run", "orders", "--key", "vip", "--no-wait", "--", "true").expectExit(t, cli.ExitHeld)
 }

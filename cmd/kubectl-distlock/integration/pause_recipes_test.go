@@ -23,7 +23,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/workload"
 )
 
-const pausePage = "docs/tasks/pause.md"
+const pausePage = "docs/locks/pause.md"
 
 // recipes runs the recipes of pausePage on the lock ledger, with only the Role distlock-pipeline.
 type recipes struct {

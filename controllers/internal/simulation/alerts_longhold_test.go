@@ -24,19 +24,19 @@ type longHold struct {
 }
 
 var longHolds = map[string]longHold{
-	"leader":               {page: "tasks/leader-election.md", holder: request{kind: program, locks: "a"}},
-	"leader for each key":  {page: "tasks/leader-election.md", spec: spec{PerKey: true}, holder: request{kind: program, locks: "a.1"}},
-	"part of a quorum":     {page: "advanced/quorum.md", holder: request{kind: program, locks: "a"}},
-	"session's heartbeat":  {page: "tasks/load.md", spec: spec{PerKey: true}, holder: request{kind: program, locks: "a.client"}},
-	"reservation":          {page: "tasks/environments.md", holder: request{kind: claim, locks: "a"}},
-	"reservation of slot":  {page: "tasks/environments.md", spec: spec{Slots: []string{"a1"}}, holder: request{kind: claim, locks: "a"}},
-	"reservation of key":   {page: "tasks/environments.md", spec: spec{PerKey: true}, holder: request{kind: claim, locks: "a.1"}},
-	"pause":                {page: "tasks/environments.md", paused: true, holder: request{kind: job, locks: "a"}},
-	"Job":                  {page: "tasks/time-limits.md", holder: request{kind: job, locks: "a"}},
-	"Job with two locks":   {page: "tasks/time-limits.md", holder: request{kind: job, locks: "a,b"}},
-	"Job with a hub's key": {page: "tasks/time-limits.md", spec: spec{PerKey: true}, hub: true, holder: request{kind: job, locks: "a.1"}},
+	"leader":               {page: "services/leader-election.md", holder: request{kind: program, locks: "a"}},
+	"leader for each key":  {page: "services/leader-election.md", spec: spec{PerKey: true}, holder: request{kind: program, locks: "a.1"}},
+	"part of a quorum":     {page: "services/quorum.md", holder: request{kind: program, locks: "a"}},
+	"session's heartbeat":  {page: "services/load.md", spec: spec{PerKey: true}, holder: request{kind: program, locks: "a.client"}},
+	"reservation":          {page: "scripts/environments.md", holder: request{kind: claim, locks: "a"}},
+	"reservation of slot":  {page: "scripts/environments.md", spec: spec{Slots: []string{"a1"}}, holder: request{kind: claim, locks: "a"}},
+	"reservation of key":   {page: "scripts/environments.md", spec: spec{PerKey: true}, holder: request{kind: claim, locks: "a.1"}},
+	"pause":                {page: "scripts/environments.md", paused: true, holder: request{kind: job, locks: "a"}},
+	"Job":                  {page: "locks/time-limits.md", holder: request{kind: job, locks: "a"}},
+	"Job with two locks":   {page: "locks/time-limits.md", holder: request{kind: job, locks: "a,b"}},
+	"Job with a hub's key": {page: "locks/time-limits.md", spec: spec{PerKey: true}, hub: true, holder: request{kind: job, locks: "a.1"}},
 	"Job of a guest": {
-		page: "tasks/time-limits.md", spec: spec{AllowedNamespaces: []string{guestNamespace}}, holder: request{kind: job, locks: "a", guest: true},
+		page: "locks/time-limits.md", spec: spec{AllowedNamespaces: []string{guestNamespace}}, holder: request{kind: job, locks: "a", guest: true},
 	},
 }
 

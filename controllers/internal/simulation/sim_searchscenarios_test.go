@@ -277,7 +277,7 @@ var mergeScenarios = []searchScenario{
 		script: func(w *world) {
 			w.local.stepStart(request{kind: claim, locks: "a", duration: briefWork})
 			older := w.local.submit(deploy())
-			w.runFor(time.Second) // a new replica cannot order Jobs from the same second (docs/tasks/supersede.md)
+			w.runFor(time.Second) // a new replica cannot order Jobs from the same second (docs/jobs/supersede.md)
 			newest := deploy()
 			newest.duration = lastingWork
 			successor := w.local.stepStart(newest)

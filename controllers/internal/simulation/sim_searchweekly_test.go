@@ -374,7 +374,7 @@ var weeklyScenarios = []searchScenario{
 			waiter := w.hub.submit(request{kind: claim, locks: "a", duration: time.Minute})
 			w.runFor(90 * time.Second)
 			// The Job should have stopped by now, but nothing stops it if the member's controller is also down
-			// (docs/tasks/multi-cluster.md#automatic-failover).
+			// (docs/locks/multi-cluster.md#automatic-failover).
 			isAwake := func(r *replica) bool { return r.pausedUntil <= w.now }
 			if holder.isRunning() && !slices.ContainsFunc(w.local.liveReplicas(), isAwake) {
 				w.end(holder.runs[0])

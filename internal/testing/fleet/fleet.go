@@ -105,7 +105,7 @@ func start(ctx context.Context, o Options, name string) (*Cluster, error) {
 	return started, err
 }
 
-// join gives a member access to the hub, as described in docs/tasks/multi-cluster.md.
+// join gives a member access to the hub, as described in docs/locks/multi-cluster.md.
 func (f *Fleet) join(ctx context.Context, m *Cluster) error {
 	meta := metav1.ObjectMeta{Namespace: m.Name, Name: account}
 	for _, o := range []client.Object{

@@ -15,7 +15,7 @@ import (
 // there while it held the lock, so K's grant there has a greater token, and K's own token is at least
 // that. No clocks are compared.
 //
-// This requires that clusters keep their data. See docs/advanced/quorum.md for restores.
+// This requires that clusters keep their data. See docs/services/quorum.md for restores.
 func (r *request) agreeOnToken(ctx context.Context, t *round) (token int64, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()

@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	multiClusterPage = "docs/tasks/multi-cluster.md"
+	multiClusterPage = "docs/locks/multi-cluster.md"
 	securityPage     = "docs/operations/security.md"
 )
 

@@ -40,7 +40,7 @@ func (c *member) restore(t *testing.T, backup string) {
 
 func (c *member) data() string { return filepath.Join(c.Dir(), "etcd") }
 
-// This documents a limitation (see docs/advanced/quorum.md). If restores become detectable, update that page.
+// This documents a limitation (see docs/services/quorum.md). If restores become detectable, update that page.
 func TestQuorum_RestoreWithoutProcedure_Weekly(t *testing.T) {
 	// not parallel: it restores a cluster
 	name, here, there := newLock(t), newSite(t), newSite(t)

@@ -15,7 +15,7 @@ import (
 func documented(t *testing.T, marker string) string {
 	t.Helper()
 	var pages []byte
-	for _, name := range []string{"tasks/agent.md", "tasks/python.md", "tasks/node.md", "tasks/java.md", "tasks/other-languages.md", "reference/agent.md"} {
+	for _, name := range []string{"services/agent.md", "services/python.md", "services/node.md", "services/java.md", "services/other-languages.md", "reference/agent.md"} {
 		page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", name))
 		fixture.Must(t, err)
 		pages = append(pages, page...)

@@ -17,7 +17,7 @@ import (
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
-const transactionsPage = "docs/tasks/transactions.md"
+const transactionsPage = "docs/services/transactions.md"
 
 // orderIDs returns the sorted IDs of 20 orders, starting with 4711.
 func orderIDs() []string {

@@ -21,13 +21,13 @@ func TestLeader_Adoption(t *testing.T) {
 		_, err := runAsAdmin(t.Context(), t.TempDir(), strings.ReplaceAll(script, "kubectl ", "kubectl -n "+s.ns+" "))
 		fixture.Must(t, err)
 	}
-	manifest := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(s.readPage("leader-election.md"))[1]
+	manifest := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(s.readPage("services/leader-election.md"))[1]
 	const command = "[kubectl-distlock, run, worker, --lease=15s, --, kubectl-distlock, test-agent, unused]" // wraps any program that keeps running
 	manifest = strings.Replace(manifest, "example.com/worker:1", imageWork+"\n        command: "+command, 1)
 	shell("kubectl create deployment worker --image=" + imageShop + " --dry-run=client -o yaml | kubectl apply -f -")
 	fixture.AwaitAny(t, c, s.ns, "ready", isReady)
 
-	shell(env.Commands(t, "docs/tasks/leader-election.md", "stop") + `test -z "$(kubectl get pods -o name)"`)
+	shell(env.Commands(t, "docs/services/leader-election.md", "stop") + `test -z "$(kubectl get pods -o name)"`)
 	shell("kubectl apply -f - <<'EOF'\n" + manifest + "EOF")
 	s.untilWaiting("worker", 1)
 	budget := &policyv1.PodDisruptionBudget{ObjectMeta: metav1.ObjectMeta{Namespace: s.ns, Name: "worker"}}

@@ -13,13 +13,13 @@ import (
 
 // Under restricted Pod Security, each pod migrates in its init container, and then starts.
 func TestMigrations_InitContainer(t *testing.T) {
-	r := newReader(t, "migrations.md")
+	r := newReader(t, "services/migrations.md")
 	r.followPage()
 }
 
 // Under restricted Pod Security, pods start once their migration is recorded, also after its Job is deleted.
 func TestMigrations_Walkthrough(t *testing.T) {
-	r := newReader(t, "migration-job.md")
+	r := newReader(t, "services/migration-job.md")
 	// The nodes have only one working image. TestMigrations_AfterFirstRelease changes the image.
 	r.page = strings.Replace(r.page, "s/shop:1/shop:2/; ", "", 1)
 	r.followPage()
@@ -27,7 +27,7 @@ func TestMigrations_Walkthrough(t *testing.T) {
 
 // After a failed migration, the new release's pod keeps waiting, and an evicted pod of the old release is replaced.
 func TestMigrations_FailedMigration(t *testing.T) {
-	r := newReader(t, "migration-job.md")
+	r := newReader(t, "services/migration-job.md")
 	r.must(applyOneReplica + "\nkubectl distlock run migrations --once schema-42 -- true" + awaitRollout)
 	old := r.awaitPod("ready", isReady)
 	r.must("sed -i.old s/schema-42/schema-43/ shop.yaml migrate.yaml\n" + applyOneReplica)

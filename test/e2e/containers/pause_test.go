@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	pausePage = "docs/tasks/pause.md"
+	pausePage = "docs/locks/pause.md"
 	// shopWorkTime is how long the command shop works.
 	shopWorkTime = 2 * time.Second
 )
@@ -28,8 +28,8 @@ const (
 // The page works as a whole, under restricted Pod Security, a quota and the pipeline's Role. After a failed migration,
 // CronJobs wait through a maintenance window, and run only when the corrected migration has succeeded.
 func TestPause_MaintenanceScenario(t *testing.T) {
-	r := newReader(t, "applications.md") // it has the command that looks up the image
-	r.page = r.readPage("pause.md")
+	r := newReader(t, "scripts/commands.md") // it has the command that looks up the image
+	r.page = r.readPage("locks/pause.md")
 	r.prepareMaintenance()
 	r.followPage()
 	r.must(`kubectl() { command kubectl "$@" --as=system:serviceaccount:` + r.ns + ":pipeline; }\n" +
@@ -79,7 +79,7 @@ func (r *reader) prepareMaintenance() {
 		manifest := strings.ReplaceAll(string(text), "DISTLOCK_IMAGE", image)
 		fixture.Must(r, os.WriteFile(filepath.Join(r.files, filepath.Base(file)), []byte(manifest), 0o600))
 	}
-	r.must(strings.Replace(env.Commands(r.T, "docs/tasks/pipelines.md", "role"), "pipelines/", "", 1))
+	r.must(strings.Replace(env.Commands(r.T, "docs/scripts/pipelines.md", "role"), "pipelines/", "", 1))
 	r.must("kubectl create quota compute --hard=requests.cpu=500m,requests.memory=512Mi")
 	r.awaitOutput(`kubectl get quota compute -o jsonpath='{.status.hard.requests\.cpu}'`, "500m")
 }

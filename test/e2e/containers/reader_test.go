@@ -47,7 +47,7 @@ func newReader(t *testing.T, page string) *reader {
 
 func (s *nodeFixture) readPage(name string) string {
 	s.Helper()
-	return env.ExpandedPage(s.T, "docs/tasks/"+name)
+	return env.ExpandedPage(s.T, "docs/"+name)
 }
 
 // filesOf returns the YAML blocks of a page that begin with a file name, by that name.

@@ -37,7 +37,7 @@ func TestRun_MutualExclusion(t *testing.T) {
 
 // An image without the plugin runs under a lock, with restricted Pod Security and a quota that requires requests.
 func TestRun_AnyImageWalkthrough(t *testing.T) {
-	r := newReader(t, "applications.md")
+	r := newReader(t, "scripts/commands.md")
 	r.lock("ledger")
 	r.must("kubectl create quota requests --hard=requests.cpu=100m,requests.memory=128Mi")
 	r.must("kubectl wait quota/requests --for=jsonpath={.status.used} --timeout=" + waitTimeout.String())

@@ -30,7 +30,7 @@ func TestStartup_OneAtATime(t *testing.T) {
 	keepLeader(t)
 	var shop *appsv1.Deployment
 	var reindex *corev1.Pod
-	examples := slices.Concat(s.examples("startup.md", "shop.yaml"), s.examples("applications.md", "account.yaml", "reindex.yaml"))
+	examples := slices.Concat(s.examples("services/startup.md", "shop.yaml"), s.examples("scripts/commands.md", "account.yaml", "reindex.yaml"))
 	for _, o := range examples {
 		switch o := o.(type) {
 		case *appsv1.Deployment:
@@ -147,7 +147,7 @@ func (s *nodeFixture) runInstead(example *corev1.PodSpec, command ...string) {
 
 // Every command of the page prints what the page shows, under restricted Pod Security.
 func TestStartup_Walkthrough(t *testing.T) {
-	r := newReader(t, "startup.md")
+	r := newReader(t, "services/startup.md")
 	keepLeader(t) // the page shows the history
 	r.followPage()
 }
@@ -158,7 +158,7 @@ func TestStartup_RollbackAfterBadRelease(t *testing.T) {
 	t.Parallel()
 	for cause, image := range map[workload.FailureCause]string{workload.CrashLoop: imageBrokenShop, workload.ImageFailure: "example.com/shop:absent"} {
 		t.Run(string(cause), func(t *testing.T) {
-			r := newReader(t, "startup.md")
+			r := newReader(t, "services/startup.md")
 			keepLeader(t)
 			r.must(applyOneReplica + awaitRollout)
 			healthy := r.awaitPod("ready", isReady)
@@ -177,7 +177,7 @@ func TestStartup_RollbackAfterBadRelease(t *testing.T) {
 // From a container's second exit to its third, every status of a real kubelet counts as a failed start. Without another
 // revision, the pod keeps its lock, and describe and doctor say how to free it.
 func TestStartup_CrashLoopIsFailedThroughout(t *testing.T) {
-	r := newReader(t, "startup.md")
+	r := newReader(t, "services/startup.md")
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	w, err := c.Watch(ctx, &corev1.PodList{}, client.InNamespace(r.ns))

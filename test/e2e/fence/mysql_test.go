@@ -61,7 +61,7 @@ func testTruncateEndsGuard(t *testing.T, d *testDatabase) {
 		t.Errorf("the documented limitation does not apply: %v", err)
 	}
 	if !strings.Contains(page(t), "`TRUNCATE`") {
-		t.Error("docs/tasks/transactions.md does not mention TRUNCATE")
+		t.Error("docs/services/transactions.md does not mention TRUNCATE")
 	}
 }
 

@@ -21,7 +21,7 @@ func page(t *testing.T) string {
 	t.Helper()
 	tree, err := assets.Root()
 	fixture.Must(t, err)
-	text, err := os.ReadFile(filepath.Join(tree, "docs", "tasks", "transactions.md"))
+	text, err := os.ReadFile(filepath.Join(tree, "docs", "services", "transactions.md"))
 	fixture.Must(t, err)
 	return string(text)
 }
@@ -31,7 +31,7 @@ func TestFence_DocumentedTableDefinitions(t *testing.T) {
 	text := strings.Join(strings.Fields(page(t)), " ")
 	for _, d := range []fence.Dialect{fence.PostgreSQL, fence.MySQL, fence.SQLite} {
 		if ddl := strings.Join(strings.Fields(d.DDL()), " "); ddl == "" || !strings.Contains(text, ddl) {
-			t.Errorf("docs/tasks/transactions.md lacks %s", ddl)
+			t.Errorf("docs/services/transactions.md lacks %s", ddl)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func documentedScript(t *testing.T, s database.Server, d *testDatabase, name, pr
 	t.Helper()
 	found := regexp.MustCompile("(?s)<!-- " + name + ": run by test/e2e/fence -->\n```sh\n(.*?)```").FindStringSubmatch(page(t))
 	if found == nil {
-		t.Fatalf("docs/tasks/transactions.md has no script %q", name)
+		t.Fatalf("docs/services/transactions.md has no script %q", name)
 	}
 	if !s.Has(program) {
 		suite.MissingTool(t, "/"+program, "install the client of the database")

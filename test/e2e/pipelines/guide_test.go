@@ -8,7 +8,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/env"
 )
 
-const guidePage = "docs/tasks/environments.md"
+const guidePage = "docs/scripts/environments.md"
 
 // exportClaim names the holder's claim. It stands in for the confirmation of a person, because the tests have no terminal.
 const exportClaim = `export DISTLOCK_CLAIM="$(kubectl get distlock staging -o jsonpath='{.metadata.namespace}/{.status.holders[0].ref.name}/{.status.holders[0].ref.uid}')"` + "\n"

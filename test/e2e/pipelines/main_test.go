@@ -46,7 +46,7 @@ func newRunner(t *testing.T) *runner {
 	testEnv.RunController(t)
 	r := &runner{namespace: testEnv.Namespace(t), dir: t.TempDir()}
 	r.Workspace = fixture.In(t, testEnv.Client(), r.namespace)
-	r.admin(t, env.Commands(t, "docs/tasks/environments.md", "setup")+env.Commands(t, "docs/tasks/pipelines.md", "role"))
+	r.admin(t, env.Commands(t, "docs/scripts/environments.md", "setup")+env.Commands(t, "docs/scripts/pipelines.md", "role"))
 	kubeconfig, err := testEnv.ServiceAccountKubeconfig(t.Context(), r.namespace, "pipeline")
 	fixture.Must(t, err)
 	r.kubeconfig = kubeconfig

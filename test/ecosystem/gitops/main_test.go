@@ -29,7 +29,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/suite"
 )
 
-const guide = "docs/tasks/integrations.md"
+const guide = "docs/jobs/integrations.md"
 
 func TestMain(m *testing.M) {
 	if os.Getenv("DISTLOCK_TEST_LOOPBACK") != "true" {

@@ -43,7 +43,7 @@ func everything(t *testing.T, force string, requests []string) []*unstructured.U
 			files = append(files, readFile(t, path))
 		}
 	}
-	for _, recipe := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(env.ExpandedPage(t, "docs/tasks/recipes.md"), -1) {
+	for _, recipe := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(env.ExpandedPage(t, "docs/jobs/recipes.md"), -1) {
 		files = append(files, recipe[1])
 	}
 	objects := []*unstructured.Unstructured{lock(t, "spelled", ""), lock(t, "storage", "")}

@@ -1,4 +1,4 @@
-// Package pipelines runs the examples of docs/tasks/pipelines.md on act, gitlab-ci-local and Tekton's controller.
+// Package pipelines runs the examples of docs/scripts/pipelines.md on act, gitlab-ci-local and Tekton's controller.
 // `make test-ecosystem` installs them. They connect to other hosts or listen on all addresses, so these tests run only
 // under hack/loopback.sh.
 package pipelines
@@ -25,7 +25,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/process"
 )
 
-const guide = "docs/tasks/pipelines.md"
+const guide = "docs/scripts/pipelines.md"
 
 var testEnv *env.Env
 

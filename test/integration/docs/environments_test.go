@@ -11,7 +11,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-const environmentsPage = "docs/tasks/environments.md"
+const environmentsPage = "docs/scripts/environments.md"
 
 // The documented fix passes a queued deploy, which keeps waiting afterwards.
 func TestEnvironments_IncidentGoesFirst(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-const fencing = "docs/tasks/fencing.md"
+const fencing = "docs/locks/fencing.md"
 
 // The API server rejects the write of the lock's previous holder.
 func TestFencing_Walkthrough(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-const leaderPage = "docs/tasks/leader-election.md"
+const leaderPage = "docs/services/leader-election.md"
 
 // helmIn returns a function that runs Helm in a namespace, and fails the test if Helm fails.
 func helmIn(t *testing.T, ns string) func(args ...string) {
@@ -51,7 +51,7 @@ func TestMigrationChart_Reinstall_Slow(t *testing.T) {
 	install := []string{"install", "app", path(t, "examples/helm-migration"), "--set=migration.command={touch," + database + "}"}
 	ns := namespace(t)
 	helm := helmIn(t, ns)
-	shell(t, ns, env.Commands(t, "docs/tasks/integrations.md", "lock"))
+	shell(t, ns, env.Commands(t, "docs/jobs/integrations.md", "lock"))
 	helm(install...)
 	awaitOutput(t, ns, "kubectl get distlock database -o jsonpath={.status.holders}", "")
 	helm("uninstall", "app")

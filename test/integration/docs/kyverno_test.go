@@ -17,7 +17,7 @@ import (
 // a MutatingAdmissionPolicy.
 func kyvernoPolicy(t *testing.T, oldAndNew ...string) *admissionregistrationv1.MutatingAdmissionPolicy {
 	t.Helper()
-	manifest := markedYAML(t, "docs/tasks/integrations.md", "kyverno")
+	manifest := markedYAML(t, "docs/jobs/integrations.md", "kyverno")
 	manifest = strings.NewReplacer(oldAndNew...).Replace(manifest)
 	policy := &admissionregistrationv1.MutatingAdmissionPolicy{}
 	fixture.Must(t, yaml.UnmarshalStrict([]byte(manifest), policy))

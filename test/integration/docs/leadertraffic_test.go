@@ -6,7 +6,7 @@ import "testing"
 func TestLeaderTraffic_Rollback(t *testing.T) {
 	t.Parallel()
 	const applyOld = "kubectl create service clusterip worker --tcp=80:8080 --dry-run=client -o yaml | kubectl apply -f - -o jsonpath='{.spec.selector}'"
-	page := read(t, path(t, "docs/tasks/leader-traffic.md"))
+	page := read(t, path(t, "docs/services/leader-traffic.md"))
 	ns := namespace(t)
 	original := shell(t, ns, applyOld)
 	shell(t, ns, "kubectl apply -f - <<'EOF'\n"+firstManifest(t, page)+"\nEOF")

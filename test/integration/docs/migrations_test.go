@@ -10,7 +10,7 @@ import (
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
-const migrationsPage = "docs/tasks/migration-job.md"
+const migrationsPage = "docs/services/migration-job.md"
 
 // The documented migration runs again only when the database needs it. Each run appends to a file. The control plane
 // does not run Deployments, so the test waits for the record in place of the init container.

@@ -14,7 +14,7 @@ import (
 // With the documented nameReference, an overlay renames a lock in every place where it can be requested. A lock that the
 // overlay does not have keeps its name.
 func TestKustomize_NamePrefixRenamesRequests(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "tasks", "integrations.md"))
+	page, err := os.ReadFile(filepath.Join(env.Root(t), "docs", "jobs", "integrations.md"))
 	fixture.Must(t, err)
 	names := regexp.MustCompile("(?s)<!-- names: .*?```yaml\n(.*?)```").FindSubmatch(page)[1]
 	dir := t.TempDir()

@@ -11,7 +11,7 @@ import (
 func TestPause_SparesLeader(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
-	commands := section(t, read(t, path(t, "docs/tasks/pause.md")), "Pause and resume")
+	commands := section(t, read(t, path(t, "docs/locks/pause.md")), "Pause and resume")
 	staging := strings.Replace(lock, "ledger", "staging", 1)
 	worker := firstManifest(t, env.ExpandedPage(t, leaderPage))
 	ns := namespace(t, staging, worker)

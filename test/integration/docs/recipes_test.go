@@ -10,7 +10,7 @@ import (
 
 // No controller is running, so every gated Job waits.
 func TestRecipes_JobsAreGated(t *testing.T) {
-	page := env.ExpandedPage(t, "docs/tasks/recipes.md")
+	page := env.ExpandedPage(t, "docs/jobs/recipes.md")
 	manifests := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(page, -1)
 	if len(manifests) == 0 {
 		t.Fatal("the page has no recipes")

@@ -20,7 +20,7 @@ func TestAdoptRenameRemove_NoOverlap(t *testing.T) {
 	// Each "kubectl wait" ends the one run that is in progress.
 	work := fmt.Sprintf(`"echo start >>%[1]s; until rm %[2]s; do sleep 0.2; done; echo end >>%[1]s"`, log, finish)
 	page := strings.NewReplacer(`"sleep 30"`, work, "$ kubectl wait", "$ touch "+finish+"; kubectl wait")
-	followPage(t, ns, page.Replace(read(t, path(t, "docs/tasks/adopt-rename-remove.md"))))
+	followPage(t, ns, page.Replace(read(t, path(t, "docs/jobs/adopt-rename-remove.md"))))
 	if got, want := read(t, log), strings.Repeat("start\nend\n", 4); got != want {
 		t.Errorf("the runs have logged\n%swant\n%s", got, want)
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	runOncePage  = "docs/tasks/run-once.md"
-	onceADayPage = "docs/tasks/once-a-day.md"
+	runOncePage  = "docs/jobs/run-once.md"
+	onceADayPage = "docs/jobs/once-a-day.md"
 )
 
 // Kubernetes schedules one time twice, and the work runs once. A manual run and a changed schedule repeat it.

@@ -19,7 +19,7 @@ import (
 	"github.com/distlock-dev/distlock/test/framework/database"
 )
 
-const serverWorkPage = "docs/tasks/server-work.md"
+const serverWorkPage = "docs/jobs/server-work.md"
 
 // slowLedger is a database with the page's tables. Reading payments blocks until finish is called, so the test decides
 // how long the Job's statement takes.

@@ -107,7 +107,7 @@ func TestOptions_ClaimWithFixedName(t *testing.T) {
 func TestEnvironments_Pool(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
-	page := read(t, path(t, "docs/tasks/environments.md"))
+	page := read(t, path(t, "docs/scripts/environments.md"))
 	pool := firstManifest(t, page)
 	wantSession(t, namespace(t, pool), section(t, page, "Share a pool of preview environments"))
 }
@@ -118,7 +118,7 @@ func TestCrossNamespace_InjectedBackups(t *testing.T) {
 	suite.NeedControlPlane(t)
 	env.RequireMutatingPolicies(t, testEnv.Cluster)
 	testEnv.RunController(t)
-	const page = "docs/tasks/cross-namespace.md"
+	const page = "docs/locks/cross-namespace.md"
 	team := namespace(t)
 	names := strings.NewReplacer("platform", namespace(t), "billing", team)
 	text := names.Replace(section(t, read(t, path(t, page)), backupsHeading))
@@ -142,7 +142,7 @@ func TestCrossNamespace_InjectedBackups(t *testing.T) {
 func TestRecipes_Output(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
-	page := read(t, path(t, "docs/tasks/recipes.md"))
+	page := read(t, path(t, "docs/jobs/recipes.md"))
 	for _, heading := range []string{"Limit each tenant and all tenants together", "Run a final step"} {
 		text := section(t, page, heading)
 		manifest := strings.ReplaceAll(firstManifest(t, text), "- name: main\n", "- name: main\n        command: [sh, -c, sleep 3600]\n")
@@ -170,7 +170,7 @@ func TestSupersede_DocumentedExample(t *testing.T) {
 	awaitController(t)
 	ns := namespace(t)
 	invariants.Enforce(t, testEnv.Client(), ns)
-	steps, cleanup, _ := strings.Cut(read(t, path(t, "docs/tasks/supersede.md")), "## Clean up")
+	steps, cleanup, _ := strings.Cut(read(t, path(t, "docs/jobs/supersede.md")), "## Clean up")
 	followPage(t, ns, steps)
 	fixture.AwaitEvent(t, testEnv.Client(), ns, "Superseded", "Job deploy-3 ", client.MatchingFields{"regarding.name": "deploy-2"})
 	awaitOutput(t, ns, "kubectl get pods -o jsonpath='{.items[*].metadata.labels.job-name}'", "backup deploy-3")
@@ -180,7 +180,7 @@ func TestSupersede_DocumentedExample(t *testing.T) {
 // The documented service account can run a command under the lock.
 func TestPipelines_Walkthrough(t *testing.T) {
 	t.Parallel()
-	const page = "docs/tasks/pipelines.md"
+	const page = "docs/scripts/pipelines.md"
 	testEnv.RunController(t)
 	ns := namespace(t)
 	names := strings.NewReplacer("shop", ns)
@@ -197,7 +197,7 @@ func TestMultiCluster_Walkthrough_Slow(t *testing.T) {
 	page := strings.NewReplacer(
 		"--context main", "--kubeconfig "+testEnv.Kubeconfig(),
 		"--context east", "--kubeconfig "+member.Kubeconfig(),
-	).Replace(read(t, path(t, "docs/tasks/multi-cluster.md")))
+	).Replace(read(t, path(t, "docs/locks/multi-cluster.md")))
 	connect, use, _ := strings.Cut(page, "\n## 2.")
 	followPage(t, "default", connect)
 	member.Shell(t, hubs, v1alpha1.ControllerNamespace, "kubectl get secret distlock-hubs -o go-template='{{base64decode .data.main}}' >main")
@@ -208,9 +208,9 @@ func TestMultiCluster_Walkthrough_Slow(t *testing.T) {
 // The documented command lists a CronJob's lock, and the documented policy protects only that CronJob.
 func TestRecipes_CronJobKeepsItsLock(t *testing.T) {
 	t.Parallel()
-	const file = "docs/tasks/recipes.md"
+	const file = "docs/jobs/recipes.md"
 	page := read(t, path(t, file))
-	ns := namespace(t, firstManifest(t, read(t, path(t, "docs/tasks/skip.md"))), cronJob)
+	ns := namespace(t, firstManifest(t, read(t, path(t, "docs/jobs/skip.md"))), cronJob)
 	shell(t, ns, strings.Replace(env.Commands(t, file, "require"), "default/", ns+"/", 1))
 	removal := samples(t, section(t, page, "Make sure that a CronJob keeps its lock"))[0]
 	awaitOutput(t, ns, removal.command+" 2>&1 | tail -1", strings.TrimSpace(removal.output))

@@ -16,7 +16,7 @@ import (
 func TestAcquire_NoWaitAwaitsYield_Slow(t *testing.T) {
 	t.Parallel()
 	testEnv.RunController(t)
-	text := section(t, read(t, path(t, "docs/tasks/time-limits.md")), "Let others pass a Job that cannot start")
+	text := section(t, read(t, path(t, "docs/locks/time-limits.md")), "Let others pass a Job that cannot start")
 	edits := strings.NewReplacer("startTimeoutSeconds: 15", "startTimeoutSeconds: 1", "priorityClassName: removed", "nodeName: silent")
 	ns := namespace(t, strings.Split(edits.Replace(firstManifest(t, text)), "---\n")[:2]...)
 	fixture.Until(t, "the broken Job has exceeded its start timeout", func() bool {

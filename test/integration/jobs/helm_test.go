@@ -125,7 +125,7 @@ func TestHelm_ChartWithReplace_Slow(t *testing.T) {
 			fixture.Must(t, os.WriteFile(filepath.Join(dir, "chart", "Chart.yaml"), []byte("apiVersion: v2\nname: app\nversion: 1.0.0\n"), 0o600))
 			fixture.Must(t, os.Symlink(filepath.Join(env.Root(t), "examples"), filepath.Join(dir, "examples")))
 			setup := fmt.Sprintf(`export HELM_CACHE_HOME=$PWD HELM_CONFIG_HOME=$PWD HELM_DATA_HOME=$PWD; helm() { '%s' "$@"; }; `, env.Tool(t, program))
-			documented := env.Commands(t, "docs/tasks/integrations.md", block)
+			documented := env.Commands(t, "docs/jobs/integrations.md", block)
 			upgrade := documented[strings.LastIndex(documented, "helm upgrade"):]
 
 			testEnv.Shell(t, dir, ns, setup+"helm install app ./chart\n"+documented+"kubectl annotate cronjob backup distlock.dev/lock=ledger\n"+upgrade)

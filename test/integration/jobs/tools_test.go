@@ -136,7 +136,7 @@ func TestBackupRecipe_LimitsJobsAcrossNamespaces(t *testing.T) {
 	testEnv.RunController(t)
 	fixture.Must(t, testEnv.AwaitGate(t.Context()))
 	out := testEnv.Shell(t, t.TempDir(), testEnv.Namespace(t), `kubectl create namespace team-a; kubectl create namespace team-b
-`+env.Commands(t, "docs/tasks/integrations.md", "backups")+`
+`+env.Commands(t, "docs/jobs/integrations.md", "backups")+`
 		for namespace in team-a team-b team-b; do echo '`+job+`' | kubectl create -n $namespace -f -; done
 		kubectl wait -n locks distlock/backups --for=jsonpath='{.status.waiting}'=1 --timeout=2m
 		kubectl get -n locks distlock/backups -o jsonpath='{.status.holders[*].mode}'

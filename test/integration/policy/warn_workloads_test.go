@@ -90,7 +90,7 @@ spec:
 func TestWarnWorkloads_PointsToStartupLock(t *testing.T) {
 	pods := newTemplate(labelPods("app", "x"), annotatePods(v1alpha1.LockAnnotation, "nightly")).Spec.Template
 	pods.Spec.RestartPolicy = corev1.RestartPolicyAlways
-	expectWarningOnCreate(t, "--until-ready in an init container: https://github.com/distlock-dev/distlock/blob/main/docs/tasks/startup.md", &appsv1.Deployment{
+	expectWarningOnCreate(t, "--until-ready in an init container: https://github.com/distlock-dev/distlock/blob/main/docs/services/startup.md", &appsv1.Deployment{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "app"},
 		Spec:       appsv1.DeploymentSpec{Selector: &metav1.LabelSelector{MatchLabels: pods.Labels}, Template: pods},
 	})

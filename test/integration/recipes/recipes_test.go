@@ -61,11 +61,11 @@ const (
 	nextRunName    = "next"
 
 	reference        = "docs/reference/kubectl.md"
-	environmentsPage = "docs/tasks/environments.md"
-	onceADayPage     = "docs/tasks/once-a-day.md"
-	pausePage        = "docs/tasks/pause.md"
-	pipelinesPage    = "docs/tasks/pipelines.md"
-	rebootPage       = "docs/tasks/reboot.md"
+	environmentsPage = "docs/scripts/environments.md"
+	onceADayPage     = "docs/jobs/once-a-day.md"
+	pausePage        = "docs/locks/pause.md"
+	pipelinesPage    = "docs/scripts/pipelines.md"
+	rebootPage       = "docs/scripts/reboot.md"
 	withLockScript   = "examples/shell/with-lock.sh"
 )
 

@@ -1,5 +1,5 @@
 // Package agent serves package lock over HTTP to processes on the same machine or in the same pod.
-// See docs/tasks/agent.md.
+// See docs/services/agent.md.
 //
 // The connection is the hold: the response streams for as long as the client holds the lock, and the
 // lock is released when the client disconnects.

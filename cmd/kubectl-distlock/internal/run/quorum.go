@@ -27,7 +27,7 @@ import (
 // addContexts adds the flag for quorum locks.
 func (o *runOptions) addContexts(p *cli.Plugin, cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&o.contexts, "contexts", nil,
-		"Hold a quorum lock across 3, 5 or 7 kubeconfig contexts, such as east,west,north. See "+remedy.Manual+"advanced/quorum.md")
+		"Hold a quorum lock across 3, 5 or 7 kubeconfig contexts, such as east,west,north. See "+remedy.Manual+"services/quorum.md")
 	for _, other := range []string{"once", "permits", "shared", "exclusive", "ahead", "no-wait", "skip-if-held", "reentrant"} {
 		cmd.MarkFlagsMutuallyExclusive("contexts", other)
 	}

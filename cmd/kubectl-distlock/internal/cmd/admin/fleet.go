@@ -28,7 +28,7 @@ func FleetCommand(p *cli.Plugin) *cobra.Command {
 		Use:   "fleet",
 		Short: "List a hub's member clusters",
 		Long: `List the member clusters of this hub, with their connection state, holds and waiters. See
-` + remedy.Manual + "tasks/multi-cluster.md",
+` + remedy.Manual + "locks/multi-cluster.md",
 		Example: cli.Examples(`
 			kubectl distlock fleet --context main
 			# Connect the cluster east
