@@ -23,7 +23,7 @@ import (
 	"github.com/distlock-dev/distlock/test/e2e/containers/guard"
 )
 
-// This runs the examples of startup.md and applications.md, a parallel StatefulSet and a gated Job under one lock. They
+// This runs the examples of startup.md and commands.md, a parallel StatefulSet and a gated Job under one lock. They
 // never overlap, they start in order, and each startup hold ends because its pod is Ready.
 func TestStartup_OneAtATime(t *testing.T) {
 	s := newNodeFixture(t)
