@@ -276,3 +276,19 @@ func TestRevoke_WithoutRetries(t *testing.T) {
 		})
 	}
 }
+
+// A work queue is stopped while its status counts the copy of a pod as active, even if that copy has just ended.
+func TestRevoke_WorkQueueWithEndedCopy(t *testing.T) {
+	t.Parallel()
+	scenario(t, func(w *world) {
+		w.withLocks(spec{MaxHoldPolicy: requeue}, "a")
+		holder := w.local.start(request{kind: job, locks: "a", duration: 5 * time.Second, jobShape: jobShape{workQueue: true, backoffLimit: 1}})
+		w.runFor(holder.duration - 300*time.Millisecond)
+		holder.recreatePod(holder.controller.pods[0])
+		copied := holder.controller.pods[1]
+		w.within(time.Minute, "the copy ends", func() bool { return copied.terminatedAt != 0 })
+		w.runFor(10 * time.Millisecond)
+		w.local.revoke("a")
+		w.within(time.Minute, "the Job fails", func() bool { return holder.outcome == v1alpha1.ReasonRevoked })
+	})
+}

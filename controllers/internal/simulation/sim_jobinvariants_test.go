@@ -92,7 +92,8 @@ func (c *cluster) checkStop(before, after *batchv1.Job) {
 	}
 	r := c.world.requests[i]
 	revokedAt, revoked := c.revocationOf(r)
-	if revoked && r.hadSucceededBefore(revokedAt) && !isKeptActiveByOtherPod(before) {
+	isKeptActive := isKeptActiveByOtherPod(before) || r.isWorkQueueWithActiveCopy(before)
+	if revoked && r.hadSucceededBefore(revokedAt) && !isKeptActive {
 		c.world.failf("revocation: %s is stopped although its work had already succeeded", r.name)
 	}
 }
@@ -121,6 +122,19 @@ func (r *request) hadSucceededBefore(at time.Duration) bool {
 // The guarantee does not cover that pod: it has no share in the Job's work, so it is stopped.
 func isKeptActiveByOtherPod(j *batchv1.Job) bool {
 	return j.Spec.Completions != nil && j.Status.Active > 0 && workload.Successes(j) >= *j.Spec.Completions
+}
+
+// isWorkQueueWithActiveCopy reports whether the status of a work queue counts the copy of a pod as active. Like a pod that has
+// just failed, the copy stays there after its end until the Job controller's next sync, and DistLock relies on that status.
+func (r *request) isWorkQueueWithActiveCopy(j *batchv1.Job) bool {
+	var tracked int32
+	for _, p := range r.controller.pods {
+		if p.stored != nil && len(p.stored.Finalizers) > 0 {
+			tracked++
+		}
+	}
+	hasCopy := slices.ContainsFunc(r.controller.pods, func(p *pod) bool { return p.token == 0 })
+	return r.workQueue && hasCopy && j.Status.Active > tracked
 }
 
 // revocationOf returns when the first of a Job's current holds was revoked.
