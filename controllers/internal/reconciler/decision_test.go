@@ -49,3 +49,11 @@ func TestConfirmUnchanged_OncePerDecision(t *testing.T) {
 		}
 	}
 }
+
+// A decision's own write confirms it. Otherwise the next write of a client could keep a revoked Job from being failed.
+func TestConfirmUnchanged_AfterOwnWrite(t *testing.T) {
+	live := newScriptedCluster(v1alpha1.DistLockSpec{})
+	d := &decision{Stored: live.lock.DeepCopy(), Written: true}
+	live.lock.ResourceVersion = "101"
+	fixture.Must(t, confirmUnchanged(t.Context(), live, d))
+}

@@ -82,3 +82,16 @@ func TestFailureOf_SuspensionWouldComplete(t *testing.T) {
 		t.Errorf("the message is %q", message)
 	}
 }
+
+// A Job that has reached the limit at its hub is told so, and not that it lacks retries.
+func TestFailureOf_LimitAtHub(t *testing.T) {
+	a, hold := newClusterWithRun(t)
+	atHub := &v1alpha1.LockClaim{}
+	atHub.Status.Revocation = &v1alpha1.Revocation{Reason: v1alpha1.ReasonMaxHoldExceeded}
+	d := &decision{Stored: a.lock}
+	d.Lock = a.lock
+	d.Hub.Claims = map[types.UID]*v1alpha1.LockClaim{"work": atHub}
+	if _, message := a.reconciler.jobs.failureOf(t.Context(), d, a.jobs["work"], hold); !strings.Contains(message, "maxHoldSeconds") {
+		t.Errorf("the message is %q", message)
+	}
+}

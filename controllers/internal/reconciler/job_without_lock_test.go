@@ -18,6 +18,7 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 	"github.com/distlock-dev/distlock/controllers/internal/queue"
 	"github.com/distlock-dev/distlock/internal/protocol"
+	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
 // Once the pods of a Job without a hold have ended, it keeps its position if it can still run under this lock.
@@ -161,6 +162,39 @@ func TestCountsAsIntruder_MissingLock(t *testing.T) {
 		d.Jobs = map[types.UID]*batchv1.Job{"work": job}
 		if got := d.countsAsIntruder("work"); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+// The cache shows a running Job without a hold, which is already gone. Its remaining pod blocks the next waiter.
+func TestRunningWithoutLock_DeletionNotYetCached(t *testing.T) {
+	cached, live := newJobCluster(), newJobCluster()
+	cached.reconciler.cluster.Live = live
+	cached.arrive("deleted", time.Minute)
+	cached.update(t.Context(), "deleted", cached.resume)
+	cached.arrive("next", time.Second)
+	live.arrive("next", time.Second)
+	live.pods = make([]corev1.Pod, 1)
+	cached.wantGranted(t, "deleted")
+}
+
+// On a lock with slots, a former holder is requeued. A Job that was resumed without a hold keeps its position.
+func TestSuspendStarted_PositionOnLockWithSlots(t *testing.T) {
+	for name, wasHolder := range map[string]bool{"former holder": true, "never a holder": false} {
+		a := newJobCluster()
+		a.arrive("work", time.Minute)
+		job := a.jobs["work"]
+		a.resume(job)
+		if !wasHolder {
+			job.Spec.Template.Annotations = map[string]string{v1alpha1.LockAnnotation: a.lock.Name}
+		}
+		d := &decision{Stored: a.lock}
+		d.Key = a.key
+		d.Lock = a.lock
+		d.State.Spec.Slots = []string{"gpu0"}
+		fixture.Must(t, a.reconciler.jobs.suspendStarted(t.Context(), d, job))
+		if isRequeued := metav1.HasAnnotation(a.jobs["work"].ObjectMeta, v1alpha1.QueuedAtAnnotation); isRequeued != wasHolder {
+			t.Errorf("%s: the Job is requeued: %t, want %t", name, isRequeued, wasHolder)
 		}
 	}
 }

@@ -57,3 +57,21 @@ func TestSession_CleanupIsSpacedPerSession(t *testing.T) {
 		}
 	}
 }
+
+// unavailableReader fails every read.
+type unavailableReader struct{ client.Reader }
+
+func (unavailableReader) Get(context.Context, client.ObjectKey, client.Object, ...client.GetOption) error {
+	return context.DeadlineExceeded
+}
+
+// The cache can show a session from before its heartbeat was granted. If the live read then fails, the session has not ended.
+func TestReadSession_LiveReadFails(t *testing.T) {
+	a := newJobCluster() // its cache returns a lock without holders for the session
+	a.reconciler.cluster.Live = unavailableReader{}
+	hold := v1alpha1.Hold{Owner: "client", Ref: &v1alpha1.ObjectRef{Kind: "DistLock", Name: "session", UID: a.lock.UID}}
+	found, err := a.reconciler.holds.readSession(t.Context(), a.reconciler.newReader(a.key), lockSnapshot{Key: a.key, Lock: a.lock}, hold)
+	if err == nil || found.facts.SessionEnded {
+		t.Errorf("the session has ended: %t, with error %v; want only an error", found.facts.SessionEnded, err)
+	}
+}
