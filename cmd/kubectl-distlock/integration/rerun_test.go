@@ -173,6 +173,10 @@ func TestRerun_WaitsItsTurn(t *testing.T) {
 	if !strings.Contains(said, want) || !strings.Contains(said, "--since") {
 		t.Errorf("rerun said %q", said)
 	}
+	billing(t, ns, "suspended", "true", map[string]string{"if-held": "Skip"}, func(s *batchv1.CronJobSpec) { s.Suspend = new(true) })
+	if _, said := rerun(t, ns, "cronjob/suspended", "--scheduled", newYear, "--dry-run"); strings.Contains(said, "CronJob/suspended") {
+		t.Errorf("for a CronJob without scheduled runs, rerun said %q", said)
+	}
 	second, _ := rerun(t, ns, "cronjob/hurried", "--scheduled", newYear)
 	if l := untilLock(t, ns, "ledger", "requested by both", func(l *v1alpha1.DistLock) bool { return len(l.Status.Queue) == 2 }); l.Status.Queue[0].Ref.Name != first {
 		t.Errorf("the queue is %+v", l.Status.Queue)
@@ -248,14 +252,16 @@ func TestRerun_DuringPause(t *testing.T) {
 	billing(t, ns, "billing", "true", map[string]string{"during-pause": "other"})
 	distlock(t, ns, "pause", "ledger", "--id", "repair", "--reason", "a run has failed").expectSuccess(t)
 	args := []string{"cronjob/billing", "--scheduled", newYear}
-	if _, said := rerun(t, ns, args...); !strings.Contains(said, "--during-pause=repair") {
+	mistyped := append([]string{"rerun", "--dry-run", "--during-pause=repiar"}, args...)
+	distlock(t, ns, mistyped...).expectExit(t, 0, `has no pause "repiar"`, `until the pause "repair" has ended`)
+	if _, said := rerun(t, ns, args...); !strings.Contains(said, "delete its waiting Job") || !strings.Contains(said, "--during-pause=repair") {
 		t.Errorf("rerun said %q", said)
 	}
 	args = append(args, "--during-pause=repair")
 	refused := distlock(t, ns, append([]string{"rerun"}, args...)...).expectExit(t, cli.ExitFailed, "is waiting")
 	paste(t, refused.err, "delete")
 	name, said := rerun(t, ns, args...)
-	if strings.Contains(said, "paused") {
+	if strings.Contains(said, "pause") {
 		t.Errorf("rerun said %q", said)
 	}
 	expectOutcome(t, ns, name, v1alpha1.OutcomeSucceeded)

@@ -88,13 +88,16 @@ func nextGrant(lock *v1alpha1.DistLock, now time.Time) (earliest, latest time.Ti
 	return end, end
 }
 
-// warnOfPauses names each pause that blocks one of some Jobs.
+// warnOfPauses names each pause that blocks one of some Jobs, and says if the one in --during-pause does not exist.
 func (r *rerunner) warnOfPauses(ctx context.Context, jobs []*batchv1.Job) {
 	named := sets.New[string]()
 	for _, job := range jobs {
 		passed := protocol.NamedPause(request.FromJob(job))
 		for _, key := range workload.LocksNamedBy(job) {
 			lock, _ := r.sources.lock(ctx, key) // a warning is optional
+			if r.duringPause != "" && lock != nil && !slices.Contains(pausesOf(lock), passed) {
+				r.cluster.Infof("DistLock %q has no pause %q, so --during-pause has no effect for now", key.Name, r.duringPause)
+			}
 			for _, pause := range pausesOf(lock) {
 				if pause != passed && !named.Has(pause) {
 					r.warnOfPause(job, key, protocol.PauseID(key.Name, pause))
@@ -108,7 +111,7 @@ func (r *rerunner) warnOfPauses(ctx context.Context, jobs []*batchv1.Job) {
 func (r *rerunner) warnOfPause(job *batchv1.Job, lock types.NamespacedName, id string) {
 	advice := ""
 	if name := workload.LockNamedBy(job); name == lock.Name && r.duringPause == "" { // only one lock in this namespace allows that
-		advice = ". To let the rerun of one time pass it, use --during-pause=" + id
+		advice = ". To let one time pass it, delete its waiting Job, and then rerun only that time, with --scheduled and --during-pause=" + id
 	}
 	r.cluster.Infof("DistLock %q is paused, so the work waits until the pause %q has ended%s", lock.Name, id, advice)
 }
@@ -138,9 +141,9 @@ func (r *rerunner) warnOfLostRuns(ctx context.Context, own []*batchv1.CronJob, l
 	}
 	c := r.cluster
 	all, _ := inspect.List[*batchv1.CronJob](ctx, c, &batchv1.CronJobList{}, nil, c.NamespaceOption(false)) // a warning is optional
-	scheduled := slices.DeleteFunc(all, func(cronJob *batchv1.CronJob) bool { return ptr.Deref(cronJob.Spec.Suspend, false) })
+	scheduled := slices.DeleteFunc(slices.Concat(own, all), func(cronJob *batchv1.CronJob) bool { return ptr.Deref(cronJob.Spec.Suspend, false) })
 	atRisk := sets.New[string]()
-	for _, cronJob := range slices.Concat(own, scheduled) {
+	for _, cronJob := range scheduled {
 		if why := whyRunsAreLost(cronJob); why != "" && locks.HasAny(workload.LocksNamedBy(cronJob)...) {
 			atRisk.Insert("CronJob/" + cronJob.Name + " (" + why + ")")
 		}
