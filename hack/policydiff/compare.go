@@ -56,7 +56,7 @@ func (c *comparison) problems(ctx context.Context, requests []request) (problems
 	}
 	for _, change := range c.intended {
 		if !slices.ContainsFunc(differing, change.applies) {
-			problems = append(problems, fmt.Sprintf("%s: no generated request shows the intended change %q. Add a scenario for it, or delete it from intended.go.",
+			problems = append(problems, fmt.Sprintf("%s: no generated request shows the intended change %q. Add it to testdata/cases.yaml, or delete it from intended.go.",
 				c.name, change.reason))
 		}
 	}

@@ -74,7 +74,7 @@ func TestGenerateRequests_ViolateEachValidation(t *testing.T) {
 			}
 			for i, v := range m.Validations {
 				if !violated[i] {
-					t.Errorf("add a scenario that violates validation %d: %.200s", i, v.Expression)
+					t.Errorf("add a request to testdata/cases.yaml that violates validation %d: %.200s", i, v.Expression)
 				}
 			}
 		})

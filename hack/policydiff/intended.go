@@ -1,12 +1,16 @@
 package policydiff
 
 import (
+	"maps"
+	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/distlock-dev/distlock/api/v1alpha1"
+	"github.com/distlock-dev/distlock/internal/grammar"
 )
 
 // intendedChange declares how the policies differ from those of the previous release.
@@ -52,23 +56,25 @@ var intendedChanges = []intendedChange{
 		policies: []string{"guard-holds"},
 		reason:   "a pod cannot forge status.recordedPeriods, with which rerun would repeat work",
 		applies: func(r request) bool {
-			_, isSet, _ := unstructured.NestedFieldNoCopy(r.Object, "status", "recordedPeriods")
-			return isSet
+			written, isSet, _ := unstructured.NestedFieldNoCopy(r.Object, "status", "recordedPeriods")
+			stored, _, _ := unstructured.NestedFieldNoCopy(r.OldObject, "status", "recordedPeriods")
+			return isSet && !reflect.DeepEqual(written, stored)
 		},
 	},
 	{
 		policies: []string{"warn-workloads"},
 		reason:   "the page on startup locks has moved",
 		applies: func(r request) bool {
-			return slices.Contains([]string{"Deployment", "StatefulSet", "DaemonSet"}, r.kind().Kind) && hasAnnotations(r.Object)
+			return slices.Contains([]string{"Deployment", "StatefulSet", "DaemonSet"}, r.kind().Kind) && hasLookalike(r.Object)
 		},
 	},
 }
 
-// hasAnnotations reports whether an object or one of its templates has any annotation.
-func hasAnnotations(o object) bool {
+// hasLookalike reports whether an object or one of its templates has an annotation that resembles one of DistLock's.
+func hasLookalike(o object) bool {
 	for _, level := range levelsOf(o) {
-		if _, found, _ := unstructured.NestedFieldNoCopy(o, append(level, "metadata", "annotations")...); found {
+		annotations, _, _ := unstructured.NestedMap(o, append(level, "metadata", "annotations")...)
+		if slices.ContainsFunc(slices.Collect(maps.Keys(annotations)), regexp.MustCompile(grammar.LookalikePattern()).MatchString) {
 			return true
 		}
 	}

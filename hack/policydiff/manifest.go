@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
+	"os"
 	"os/exec"
 	"path"
 	"slices"
@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/yaml"
 
-	"github.com/distlock-dev/distlock/config/policy"
+	"github.com/distlock-dev/distlock/hack/policies/source"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
@@ -39,19 +39,15 @@ type manifest struct {
 // manifests has the policies of one version, by their names without the prefix distlock-.
 type manifests map[string]manifest
 
-// currentManifests returns the policies in config/policy.
+// currentManifests returns the policies of today's sources, whether or not config/policy has been regenerated.
 func currentManifests() (manifests, error) {
-	files, err := fs.Glob(policy.Manifests, "*.yaml")
+	policies, err := source.Generate(os.DirFS("../../policies"), source.SharedWithGo())
 	if err != nil {
 		return nil, err
 	}
 	all := manifests{}
-	for _, file := range files {
-		text, err := policy.Manifests.ReadFile(file)
-		if err != nil {
-			return nil, err
-		}
-		if err := all.add(file, text); err != nil {
+	for _, p := range policies {
+		if err := all.add(p.Name+".yaml", p.Manifest); err != nil {
 			return nil, err
 		}
 	}

@@ -112,7 +112,7 @@ func TestExamples_CoverEachVariable(t *testing.T) {
 }
 
 // For each definition that these policies use, an example fails if that definition is always empty or false.
-func TestExamples_CoverEachDefinition(t *testing.T) {
+func TestExamples_CoverEachDefinition_Slow(t *testing.T) {
 	policies, err := source.Generate(os.DirFS("../../policies"), source.SharedWithGo())
 	fixture.Must(t, err)
 	isCovered := map[source.Definition]bool{}

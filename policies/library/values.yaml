@@ -27,7 +27,7 @@ canonicalDuration(text): |
 canonicalValue(key, value): |
   cel.bind(trimmed, string(value).trim(),
     key == lockKey ? canonicalLocks(trimmed)
-    : key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated', 'distlock.dev/done'] ? canonicalWord(trimmed)
+    : key in ['distlock.dev/mode', 'distlock.dev/if-held', 'distlock.dev/if-outdated'] ? canonicalWord(trimmed)
     : key in [aheadKey, 'distlock.dev/wait-timeout'] ? canonicalDuration(trimmed)
     : string(value))
 

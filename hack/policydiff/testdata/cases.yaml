@@ -155,6 +155,11 @@ cases:
     new job annotation distlock.dev/lock: null
     new pod annotation distlock.dev/lock: ledger
     new pod annotation cronjob.distlock.dev/mode: Shared
+- <<: *newJob
+  set:
+    new job annotation helm.sh/hook: pre-install
+    new object field metadata.managedFields: *byHelm
+    new job annotation helm.sh/hook-delete-policy: "hook-failed,hook-succeeded"
 
 # A Job's request.
 - <<: *newJob
@@ -347,6 +352,11 @@ cases:
   user: *controller
   object: null
   set: {old job annotation distlock.dev/once: report}
+- <<: *waitingUpdate
+  set:
+    both pod annotation gate.distlock.dev/queue: batch
+    old pod label kueue.x-k8s.io/max-exec-time-seconds: "60"
+    old pod label kueue.x-k8s.io/priority-class: high
 
 # The status of a Job.
 - <<: *runningStatus
@@ -474,6 +484,12 @@ cases:
 - <<: *cronJobUpdate
   user: *controller
   set: {new object field spec.suspend: true, new object field metadata.ownerReferences: *ownedByJob}
+- <<: *newCronJob
+  set:
+    new object annotation distlock.dev/lock: null
+    new object annotation distlock.dev/mode: Shared
+    new pod annotation cronjob.distlock.dev/lock: null
+  enlarge: {new object field metadata.annotations: 256}
 
 # Pods that name a lock.
 - <<: *newPod
@@ -539,6 +555,10 @@ cases:
 - <<: *podStatus
   set: {old pod annotation distlock.dev/unknown: x}
   enlarge: {old pod field metadata.annotations: 257}
+- <<: *podStatus
+  set:
+    new pod field status.phase: Succeeded
+    new pod field status.conditions: [{type: DisruptionTarget, status: Unknown, reason: TerminationByKubelet}]
 
 # Warnings about workloads.
 - <<: *newJob
@@ -726,6 +746,10 @@ cases:
     new object field status.holders: [*pause, {<<: *mine, fencingToken: 6}]
 - <<: *lockStatus
   set: {new object field status.recordedPeriods: [{once: report, since: 1}]}
+- <<: *lockStatus
+  set: {both object field status.recordedPeriods: [{once: report, since: 1}], new object field status.tokenTimes: [{token: 5}]}
+- <<: *lockStatus
+  set: {old object field status.recordedPeriods: [{once: report, since: 1}]}
 
 # The webhook configuration.
 - <<: *lockStatus
