@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/distlock-dev/distlock/hack/policies/source"
+	"github.com/distlock-dev/distlock/internal/policysource"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -15,13 +15,13 @@ func TestWritePolicies_ObsoleteFile(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"kustomization.yaml": "resources: []\n",
-		"gate-jobs.yaml":     source.HeaderPrefix + "outdated\n",
-		"gate-gone.yaml":     source.HeaderPrefix + "obsolete\n",
+		"gate-jobs.yaml":     policysource.HeaderPrefix + "outdated\n",
+		"gate-gone.yaml":     policysource.HeaderPrefix + "obsolete\n",
 	} {
 		fixture.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 
-	fixture.Must(t, writePolicies(dir, []*source.Policy{{Name: "gate-jobs", Manifest: []byte("current\n")}}))
+	fixture.Must(t, writePolicies(dir, []*policysource.Policy{{Name: "gate-jobs", Manifest: []byte("current\n")}}))
 
 	entries, err := os.ReadDir(dir)
 	fixture.Must(t, err)

@@ -20,7 +20,7 @@ import (
 	"k8s.io/apiserver/pkg/admission/plugin/webhook/matchconditions"
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
 	"k8s.io/apiserver/pkg/cel/environment"
-	"k8s.io/client-go/kubernetes/scheme"
+	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/utils/ptr"
 )
 
@@ -172,7 +172,7 @@ func (e *evaluator) mutate(ctx context.Context, r request) (object, error) {
 		patched, err := patcher.Patch(ctx, patch.Request{
 			MatchedResource:     r.resource(),
 			VersionedAttributes: attributes,
-			ObjectInterfaces:    admission.NewObjectInterfacesFromScheme(scheme.Scheme),
+			ObjectInterfaces:    admission.NewObjectInterfacesFromScheme(clientgoscheme.Scheme),
 		}, celconfig.RuntimeCELCostBudget)
 		if err != nil {
 			return nil, err

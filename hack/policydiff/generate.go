@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/distlock-dev/distlock/config/policy"
-	"github.com/distlock-dev/distlock/hack/policies/source"
+	"github.com/distlock-dev/distlock/internal/policysource"
 )
 
 // Each of these is the n in "one of n".
@@ -161,7 +161,7 @@ func (g *generator) strayPart(name string) part {
 	if !g.oneIn(3) {
 		return pick(g, pick(g, g.themes[name]))
 	}
-	key := pick(g, source.KnownKeys())
+	key := pick(g, policysource.KnownKeys())
 	values := slices.Concat(g.vocabulary[originalKey(key)], []any{"true"})
 	return part{level: "any", path: []string{"metadata", pick(g, []string{"annotations", "annotations", "labels"}), key}, values: values}
 }

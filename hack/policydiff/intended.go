@@ -92,7 +92,7 @@ func isMarkedRunOfCronJobController(r request) bool {
 // addsIgnoredLock reports whether an update gives a jobTemplate a lock that it lacked, and that the CronJob's own locks lack.
 func addsIgnoredLock(r request) bool {
 	locksIn := func(o object, level string) []string {
-		path := append(levelsOf(o)[level], "metadata", "annotations", v1alpha1.LockAnnotation)
+		path := slices.Concat(levelsOf(o)[level], []string{"metadata", "annotations", v1alpha1.LockAnnotation})
 		list, _, _ := unstructured.NestedString(o, path...)
 		return strings.Split(strings.ReplaceAll(list, " ", ""), ",")
 	}

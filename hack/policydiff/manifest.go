@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/yaml"
 
-	"github.com/distlock-dev/distlock/hack/policies/source"
+	"github.com/distlock-dev/distlock/internal/policysource"
 	"github.com/distlock-dev/distlock/internal/testing/assets"
 )
 
@@ -41,7 +41,7 @@ type manifests map[string]manifest
 
 // currentManifests returns the policies of today's sources, whether or not config/policy has been regenerated.
 func currentManifests() (manifests, error) {
-	policies, err := source.Generate(os.DirFS("../../policies"), source.SharedWithGo())
+	policies, err := policysource.Generate(os.DirFS("../../policies"), policysource.SharedWithGo())
 	if err != nil {
 		return nil, err
 	}

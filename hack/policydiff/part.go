@@ -66,7 +66,7 @@ func levelsOf(o object) map[string][]string {
 // set writes a copy of a value, or removes the field if the value is nil. A number in the path is taken modulo the length of its list,
 // and nothing changes if that list is absent. As in the API server's types, a map of labels or annotations is never empty.
 func set(o object, path []string, value any) {
-	key, rest := path[0], path[1:]
+	key, rest := path[0], path[1:] //nolint:gosec // no path is empty
 	if len(rest) == 0 {
 		if value == nil {
 			delete(o, key)

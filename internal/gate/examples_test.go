@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/yaml"
 
-	"github.com/distlock-dev/distlock/hack/policies/source"
+	"github.com/distlock-dev/distlock/internal/policysource"
 	"github.com/distlock-dev/distlock/internal/testing/fixture"
 )
 
@@ -113,9 +113,9 @@ func TestExamples_CoverEachVariable(t *testing.T) {
 
 // For each definition that these policies use, an example fails if that definition is always empty or false.
 func TestExamples_CoverEachDefinition_Slow(t *testing.T) {
-	policies, err := source.Generate(os.DirFS("../../policies"), source.SharedWithGo())
+	policies, err := policysource.Generate(os.DirFS("../../policies"), policysource.SharedWithGo())
 	fixture.Must(t, err)
-	isCovered := map[source.Definition]bool{}
+	isCovered := map[policysource.Definition]bool{}
 	for _, p := range policies {
 		if !slices.Contains(policiesWithExamples, p.Name) {
 			continue

@@ -1,4 +1,4 @@
-package source
+package policysource
 
 import (
 	"io/fs"
@@ -14,7 +14,7 @@ import (
 
 // In a large map, the policies would neither guard nor restore a key that the list lacks.
 func TestKnownKeys_HasEveryKeyThatDistLockWrites(t *testing.T) {
-	names, err := os.ReadFile("../../../api/v1alpha1/names.go")
+	names, err := os.ReadFile("../../api/v1alpha1/names.go")
 	fixture.Must(t, err)
 	constants := regexp.MustCompile(`(?s)only the controller and the gate write\.\nconst \(.*?\n\)`).Find(names)
 	written := regexp.MustCompile(`[a-z.]*distlock\.dev/[a-z-]+`).FindAllString(string(constants), -1)

@@ -1,4 +1,4 @@
-package source
+package policysource
 
 // cel-go prints an expression on one line, or wraps it without indentation. This file indents that line, so that an operator
 // can audit an installed policy. It only replaces or adds white space outside of strings.

@@ -1,4 +1,4 @@
-package source
+package policysource
 
 // An expander inlines definitions in the syntax tree, so an argument never needs parentheses. A parameter stands for the
 // expression of its argument, which is therefore evaluated at each use. cel.bind evaluates a value once. The API server lacks that

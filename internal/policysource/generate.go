@@ -1,6 +1,6 @@
-// Package source turns the sources of the admission policies into manifests. CEL has no functions, imports or local variables, so
+// Package policysource turns the sources of the admission policies into manifests. CEL has no functions, imports or local variables, so
 // this package replaces each use of a named definition with its expression. policies/README.md describes the sources.
-package source
+package policysource
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package source
+package policysource
 
 import (
 	"fmt"

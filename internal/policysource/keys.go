@@ -1,4 +1,4 @@
-package source
+package policysource
 
 // A loop in CEL takes quadratic time, because the API server searches a growing stack to track its cost. So no policy
 // iterates over a large map of annotations or labels. It looks up the keys that DistLock knows instead.
