@@ -54,6 +54,7 @@ func TestRollback_JobDuringPause(t *testing.T) {
 	s.AwaitJob("second", "running", fixture.Running)
 	before := s.awaitHolders("second", pause)
 
+	fixture.Must(t, s.Install(t.Context(), s.tree))
 	for _, stop := range s.rollOut(t, replicas, "old", s.manager) {
 		t.Cleanup(stop)
 	}
@@ -67,7 +68,6 @@ func TestRollback_JobDuringPause(t *testing.T) {
 		t.Errorf("the holds were %+v, and are %+v", before.Status.Holders, after.Status.Holders)
 	}
 
-	fixture.Must(t, s.Install(t.Context(), s.tree))
 	s.finish(t, "second")
 	s.awaitHolders(pause)
 	s.AwaitJob("waiter", "waiting", func(j *batchv1.Job) bool { return fixture.Token(j) == 0 })
