@@ -14,10 +14,10 @@ import (
 	"github.com/distlock-dev/distlock/api/v1alpha1"
 )
 
-// The schema's limits on status.recordedPeriods.
+// The schema's limits on status.recordedPeriods. A lock has at most 100 records of scheduled runs, and so at most that many names.
 const (
-	maxRecordedPeriods = 200
-	maxForgotten       = 100
+	maxRecordedPeriods = 100
+	maxForgotten       = 10
 )
 
 // RecordedPeriod returns the period of a work name. Its times are zero if the lock has none. It shares memory with s.

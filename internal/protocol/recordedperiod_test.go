@@ -60,14 +60,14 @@ func TestRecordedPeriod_Limits(t *testing.T) {
 		work := fmt.Sprint("a@", second+1)
 		s = recordAt(s, work, 1).Forget(work)
 	}
-	if period := s.RecordedPeriod("a"); len(period.Forgotten) != 100 || period.Forgotten[0] != 3 || period.Dropped != 2 {
+	if period := s.RecordedPeriod("a"); len(period.Forgotten) != 10 || period.Forgotten[0] != 93 || period.Dropped != 92 {
 		t.Errorf("the period is %+v", period)
 	}
 	for name := range 300 {
 		work := fmt.Sprint(name, "@1")
 		s = recordAt(s, work, 1).Forget(work)
 	}
-	if count := len(s.Status.RecordedPeriods); count != 200 {
+	if count := len(s.Status.RecordedPeriods); count != 100 {
 		t.Errorf("the lock has %d periods", count)
 	}
 }
