@@ -47,20 +47,20 @@ func (s *testbed) startContenders(ctx context.Context) ([]*contender, error) {
 	return all, nil
 }
 
-// addQueues gives a contender its queues, each in a new namespace.
-func (c *contender) addQueues(ctx context.Context, newQueue func(*testbed) (*jobQueue, error)) error {
+// withQueues gives a contender its queues, each in a new namespace, and returns it.
+func (c *contender) withQueues(ctx context.Context, newQueue func(*testbed) (*jobQueue, error)) (*contender, error) {
 	for range queuesPerContender {
 		namespace, err := c.newNamespace(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		q, err := newQueue(&testbed{Env: c.Env, results: c.results, namespace: namespace})
 		if err != nil {
-			return fmt.Errorf("%s: %w", c.label, err)
+			return nil, fmt.Errorf("%s: %w", c.label, err)
 		}
 		c.queues = append(c.queues, q)
 	}
-	return nil
+	return c, nil
 }
 
 // startWithoutQueue creates each Job when the previous one is Complete.
@@ -70,7 +70,7 @@ func (s *testbed) startWithoutQueue(ctx context.Context) (*contender, error) {
 		return nil, err
 	}
 	c := &contender{testbed: bare, label: "No queue"}
-	return c, c.addQueues(ctx, func(in *testbed) (*jobQueue, error) {
+	return c.withQueues(ctx, func(in *testbed) (*jobQueue, error) {
 		q, err := newJobQueue(ctx, in, "")
 		if err != nil {
 			return nil, err
@@ -88,7 +88,7 @@ func (s *testbed) startScript(ctx context.Context) (*contender, error) {
 	}
 	c := &contender{testbed: bare, label: "Only suspend and resume"}
 	resume := client.RawPatch(types.MergePatchType, []byte(`{"spec": {"suspend": false}}`))
-	return c, c.addQueues(ctx, func(in *testbed) (*jobQueue, error) {
+	return c.withQueues(ctx, func(in *testbed) (*jobQueue, error) {
 		q, err := newJobQueue(ctx, in, "")
 		if err != nil {
 			return nil, err
@@ -122,7 +122,7 @@ func (s *testbed) startOtherDistLock(ctx context.Context) (*contender, error) {
 
 func (s *testbed) contendWithLocks(ctx context.Context, label string) (*contender, error) {
 	c := &contender{testbed: s, label: label, pid: s.controller.Process().PID()}
-	return c, c.addQueues(ctx, func(in *testbed) (*jobQueue, error) { return newJobQueue(ctx, in, lockName) })
+	return c.withQueues(ctx, func(in *testbed) (*jobQueue, error) { return newJobQueue(ctx, in, lockName) })
 }
 
 // startKueue gives each queue a quota for one Job, and the given queueing strategy.
@@ -136,7 +136,7 @@ func (s *testbed) startKueue(ctx context.Context, strategy string) (*contender, 
 		return nil, err
 	}
 	c := &contender{testbed: on, label: "Kueue, " + strategy, pid: controller.PID()}
-	return c, c.addQueues(ctx, func(in *testbed) (*jobQueue, error) {
+	return c.withQueues(ctx, func(in *testbed) (*jobQueue, error) {
 		if err := kueue.CreateQueue(ctx, in.Env, in.namespace, lockName, strategy, 1); err != nil {
 			return nil, err
 		}
