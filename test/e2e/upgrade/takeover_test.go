@@ -14,7 +14,7 @@ import (
 )
 
 // Helm takes over an installation from kubectl, and then upgrades it, while a lock is in use. If the takeover has left old
-// entries in the policies, doctor's advice removes them.
+// entries in the policies, doctor's advice removes them, also if those entries have made Helm fail.
 func TestTakeover_ThenUpgrade_Weekly(t *testing.T) {
 	for name, c := range map[string]struct {
 		helm                      func(*testing.T, *cluster.Cluster) func(context.Context, ...string) (string, error)
@@ -31,10 +31,17 @@ func TestTakeover_ThenUpgrade_Weekly(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c.helm(t, nil) // or the test ends here
 			s := newReleasedCluster(t)
-			helm := func(command, chart, flags string) {
+			tryHelm := func(command, chart, flags string) error {
 				args := []string{command, "distlock", chart, "--namespace=" + v1alpha1.ControllerNamespace, "--set=image.tag=1"}
 				_, err := c.helm(t, s.Cluster)(t.Context(), append(args, strings.Fields(flags)...)...)
-				fixture.Must(t, err)
+				return err
+			}
+			// An old variable can refer to one that now comes after it. The API server then rejects that policy.
+			beforeRepair := func(command, chart, flags string) {
+				err := tryHelm(command, chart, flags)
+				if err != nil && (c.repair == "" || !strings.Contains(err.Error(), "compilation failed")) {
+					t.Fatal(err)
+				}
 			}
 			stopOld := s.startController(t, "old", s.manager)
 			s.CreateLock("jobs")
@@ -47,13 +54,13 @@ func TestTakeover_ThenUpgrade_Weekly(t *testing.T) {
 			if c.withNewChart {
 				chart = env.Chart(t)
 			}
-			helm("install", chart, "--take-ownership "+c.takeover)
-			helm("upgrade", env.Chart(t), c.upgrade)
+			beforeRepair("install", chart, "--take-ownership "+c.takeover)
+			beforeRepair("upgrade", env.Chart(t), c.upgrade)
 			if c.repair != "" {
 				if report := s.doctorReport(t); strings.Contains(report, "PolicyModified") && !strings.Contains(report, c.repair) {
 					t.Errorf("doctor does not advise %s:\n%s", c.repair, report)
 				}
-				helm("upgrade", env.Chart(t), c.repair)
+				fixture.Must(t, tryHelm("upgrade", env.Chart(t), c.repair))
 			}
 			if report := s.doctorReport(t); strings.Contains(report, "PolicyModified") {
 				t.Fatalf("the policies are not those of the chart:\n%s", report)
