@@ -11,6 +11,8 @@ import (
 	"github.com/google/cel-go/common/types"
 	"github.com/google/cel-go/common/types/ref"
 	"github.com/google/cel-go/common/types/traits"
+
+	"github.com/distlock-dev/distlock/internal/policysource"
 )
 
 var (
@@ -38,7 +40,7 @@ func inOrder(value ref.Val) ref.Val {
 
 // withOrderedLoops passes the range of each loop through inOrder.
 func withOrderedLoops(_, expression string) (string, error) {
-	tree, err := parse(expression)
+	tree, err := policysource.Parse(expression)
 	if err != nil {
 		return "", err
 	}

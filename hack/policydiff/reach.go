@@ -15,6 +15,8 @@ import (
 	"github.com/google/cel-go/common/types"
 	"github.com/google/cel-go/common/types/ref"
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/distlock-dev/distlock/internal/policysource"
 )
 
 const noOperand = -1
@@ -97,7 +99,7 @@ func (p *probe) function() celgo.EnvOption {
 
 // instrument passes each operand in an expression through the function operand.
 func (p *probe) instrument(place, expression string) (string, error) {
-	tree, err := parse(expression)
+	tree, err := policysource.Parse(expression)
 	if err != nil {
 		return "", err
 	}

@@ -42,7 +42,7 @@ type library map[string]*definition
 func readLibrary(sources fs.FS, shared map[string]string) (library, error) {
 	l := library{}
 	for signature, expression := range shared {
-		body, err := parse(expression)
+		body, err := Parse(expression)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", signature, err)
 		}

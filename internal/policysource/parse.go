@@ -10,8 +10,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// parse returns the syntax tree of an expression. It keeps each macro as an ordinary call, so that the tree can be printed again.
-func parse(expression string) (ast.Expr, error) {
+// Parse returns the syntax tree of a CEL expression, or its syntax errors.
+// It keeps each macro as an ordinary call, so that the tree can be printed again.
+func Parse(expression string) (ast.Expr, error) {
 	p, err := parser.NewParser(parser.EnableOptionalSyntax(true))
 	if err != nil {
 		return nil, err
@@ -33,5 +34,5 @@ func parseNode(node *yaml.Node) (ast.Expr, error) {
 	if node.Style != yaml.LiteralStyle && commentPattern.MatchString(node.Value) {
 		return nil, errors.New("YAML joins these lines, so the comment would hide the rest; write the expression after |")
 	}
-	return parse(node.Value)
+	return Parse(node.Value)
 }

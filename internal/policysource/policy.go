@@ -41,7 +41,7 @@ func (p *Policy) generate() (err error) {
 //
 // It fails if the expression is invalid.
 func (p *Policy) WithAltered(d Definition, expression string) ([]byte, error) {
-	tree, err := parse(expression)
+	tree, err := Parse(expression)
 	if err != nil {
 		return nil, err
 	}
